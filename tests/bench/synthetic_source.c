@@ -8,12 +8,14 @@
  *
  * Each line of standard input starts a load:
  *
- *     clients N SECONDS      N clients each commit again as soon as they have their ACK
- *     rate N SECONDS         N transactions a second, however late the ACKs are
+ *     CLIENTS RATE SECONDS
  *
- * A transaction is timed from when it was due, not from when it was sent. So a receiver that stalls
- * is charged for every transaction that had to wait. When all of a load's transactions are
- * acknowledged, a line of JSON has the result, with times in microseconds.
+ * The clients together commit RATE transactions a second, but each waits for its ACK before it
+ * commits again. Either number may be 0, which means that there is no such limit.
+ *
+ * A transaction is timed from when it was due and had a client, not from when it was sent. So a
+ * receiver that stalls is charged for every transaction that had to wait. When all of a load's
+ * transactions are acknowledged, a line of JSON has the result, with times in microseconds.
  *
  * The query "CHECKSUM mysql-bin.000007" returns the CRC32 of that complete file. */
 #include "protocol/base/crc.h"
@@ -59,7 +61,7 @@ static pthread_cond_t load_ended = PTHREAD_COND_INITIALIZER;
 static uint64_t committed, acked; /* transactions */
 static struct {
     bool is_running;
-    uint64_t clients, rate; /* one of them is 0 */
+    uint64_t clients, rate; /* 0: no limit */
     uint64_t first;         /* its first transaction */
     int64_t duration, began;
     int64_t free_at[CLIENTS_MAX]; /* when each client got its last ACK */
@@ -127,9 +129,14 @@ static uint64_t transactions_before(uint64_t file, uint64_t position)
 static int64_t due_at(uint64_t transaction)
 {
     uint64_t n = transaction - load.first;
-    return load.rate          ? load.began + (int64_t)((double)n * NS_PER_S / (double)load.rate)
-           : n < load.clients ? load.began
-                              : load.free_at[n % load.clients];
+    int64_t at = load.began + (load.rate ? (int64_t)((double)n * NS_PER_S / (double)load.rate) : 0);
+    int64_t free_at = load.clients && n >= load.clients ? load.free_at[n % load.clients] : 0;
+    return at > free_at ? at : free_at;
+}
+
+static bool has_free_client(void)
+{
+    return !load.clients || committed < acked + load.clients;
 }
 
 /* Commits the transactions that are due. Returns when to look again. */
@@ -140,10 +147,7 @@ static int64_t commit_due(int64_t now)
     }
     load.began = load.began ? load.began : now;
     int64_t end = load.began + load.duration;
-    if (load.clients && now < end) {
-        committed = acked + load.clients;
-    }
-    while (load.rate && due_at(committed) <= now && due_at(committed) < end) {
+    while (has_free_client() && due_at(committed) <= now && due_at(committed) < end) {
         committed++;
     }
     load.backlog = committed - acked > load.backlog ? committed - acked : load.backlog;
@@ -151,13 +155,13 @@ static int64_t commit_due(int64_t now)
     for (uint64_t file = committed / server.in_file; !server.times[file]; file--) {
         server.times[file] = (uint32_t)time(NULL);
     }
-    bool is_over = load.rate ? due_at(committed) >= end : now >= end;
+    bool is_over = has_free_client() && due_at(committed) >= end;
     if (is_over && acked == committed) {
         load.is_running = false;
         load.duration = now - load.began;
         pthread_cond_signal(&load_ended);
     }
-    int64_t next = load.rate && !is_over ? due_at(committed) : now + IDLE_NS;
+    int64_t next = has_free_client() && !is_over ? due_at(committed) : now + IDLE_NS;
     return next > now + GROUP_NS ? next : now + GROUP_NS;
 }
 
@@ -187,12 +191,12 @@ static unsigned percentile(double percent)
     return us;
 }
 
-static void run_load(bool has_rate, uint64_t n, double seconds)
+static void run_load(uint64_t clients, uint64_t rate, double seconds)
 {
-    need(n && (has_rate || n <= CLIENTS_MAX), "run such a load");
+    need((clients || rate) && clients <= CLIENTS_MAX, "run such a load");
     load.counts = mem_array(TIMED_US + 1, sizeof *load.counts);
-    load.rate = has_rate ? n : 0;
-    load.clients = has_rate ? 0 : n;
+    load.rate = rate;
+    load.clients = clients;
     load.first = committed;
     load.duration = (int64_t)(seconds * NS_PER_S);
     load.began = load.acks = load.backlog = load.slowest = 0;
@@ -539,12 +543,11 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     prctl(PR_SET_TIMERSLACK, 1); /* a late timer would count against the receiver */
     start_thread(run_listener, argv[1]);
-    char kind[16];
-    uint64_t n;
+    uint64_t clients, rate;
     double seconds;
-    while (scanf("%15s %" SCNu64 " %lf", kind, &n, &seconds) == 3) {
+    while (scanf("%" SCNu64 " %" SCNu64 " %lf", &clients, &rate, &seconds) == 3) {
         pthread_mutex_lock(&lock);
-        run_load(!strcmp(kind, "rate"), n, seconds);
+        run_load(clients, rate, seconds);
         pthread_mutex_unlock(&lock);
     }
     _exit(0); /* exit() would free OpenSSL's state under the other threads */

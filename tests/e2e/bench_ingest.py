@@ -10,46 +10,16 @@ import zlib
 import pytest
 
 from harness import MYSQL_9_7, PASSWORD, Uploads, flavours, footprint, now, wait_until
-from harness.bench import SECONDS, ProcessorTime, Results, builds, cluster_of, turns
+from harness.bench import SECONDS, ProcessorTime, Results, builds, turns
 from harness.long_binlog import sysbench_rows
 from harness.programs import built
-from harness.synthetic import SyntheticSource, count_system_calls, orders, record_sample, thread_usage
+from harness.synthetic import Receivers, SyntheticSource, orders, record_sample, thread_usage
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
 FLOOR, NATIVE = "the floor", "a native replica"
 MINUTES = int(os.environ.get("HOLDFAST_BENCH_MINUTES", 60))
 RATE = int(os.environ.get("HOLDFAST_BENCH_RATE", 20000))
-
-
-class Receivers:
-    """Three nodes of one build that follow a source of their own."""
-
-    def __init__(self, world, sample, program, places=None):
-        """With `places`, the first node leads, and has the source beside it."""
-        self.world, self.source = world, SyntheticSource(world, sample, *(places or [])[:1])
-        self.cluster = cluster_of(world, program, places)
-        if places and self.cluster.leader() is not self.cluster.nodes[0]:
-            self.cluster.holdfast("member", "lead", self.cluster.nodes[0].id)
-        self.cluster.holdfast("setting", "set", "max_binlog_total_size=300M")
-        self.cluster.follow(self.source, "start=oldest")
-
-    def measure(self, kind, n):
-        """Returns the source's result, and what the threads of each node have used. The leader comes first."""
-        for _ in range(3):
-            nodes = [self.cluster.leader(), *self.cluster.followers()]
-            before = [thread_usage(node.process.pid) for node in nodes]
-            result = self.source.run(kind, n, SECONDS)
-            used = [thread_usage(node.process.pid) - earlier for node, earlier in zip(nodes, before)]
-            if self.cluster.leader() is nodes[0]:
-                return result, used
-            self.world.note("the leader has changed, as it does if its disk stalls; measuring again")
-        pytest.fail("the leader has changed during three measurements in a row")
-
-    def system_calls_per_commit(self, kind, n):
-        count, result = count_system_calls(self.world, [node.process.pid for node in self.cluster], 2,
-                                           lambda: self.source.run(kind, n, 2))
-        return count and count / result["commits"]
 
 
 class NativeReceiver:
@@ -62,9 +32,9 @@ class NativeReceiver:
                         f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, SOURCE_AUTO_POSITION=0, "
                         "SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA IO_THREAD")
 
-    def measure(self, kind, n):
+    def measure(self, **load):
         before = thread_usage(self.server.process.pid)
-        return self.source.run(kind, n, SECONDS), [thread_usage(self.server.process.pid) - before]
+        return self.source.run(SECONDS, **load), [thread_usage(self.server.process.pid) - before]
 
 
 def total(used, what):
@@ -74,21 +44,22 @@ def total(used, what):
 def start_rivals(world, sample, warm_up):
     rivals = {name: Receivers(world, sample, program) for name, program in builds().items()}
     for rival in rivals.values():
-        rival.source.run("clients", warm_up, 2)
+        rival.source.run(2, clients=warm_up)
     return rivals
 
 
-@pytest.mark.parametrize("kind, n", [("clients", 1), ("rate", 200), ("clients", 16), ("rate", 20000)],
-                         ids=["one_client", "seldom", "sixteen_clients", "often"])
+@pytest.mark.parametrize("rows, load", [(1, {"clients": 1}), (1, {"rate": 200}), (12, {"rate": 2000}),
+                                        (1, {"clients": 16}), (1, {"rate": 20000})],
+                         ids=["one_client", "seldom", "ordinary", "sixteen_clients", "often"])
 @flavours(soak=MYSQL_9_7)
-def test_the_cost_of_a_commit(world, kind, n):
-    rivals, results = start_rivals(world, record_sample(world, 1), 1), Results()
+def test_the_cost_of_a_commit(world, rows, load):
+    rivals, results = start_rivals(world, record_sample(world, rows), 1), Results()
     for name in turns([*rivals, FLOOR]):
         if name == FLOOR:
             result = json.loads(world.run(built("tests/bench/ack_floor"), 4000, world.dir, quiet=True).out)
             processor = result["processor"]
         else:
-            result, used = rivals[name].measure(kind, n)
+            result, used = rivals[name].measure(**load)
             processor = total(used, "seconds") * 1e6 / result["commits"]
         for percentile in {"p50", "p99", "p99.9"} & set(result):
             results.add(name, f"{percentile}, µs", result[percentile])
@@ -97,7 +68,7 @@ def test_the_cost_of_a_commit(world, kind, n):
             results.add(name, "commits/s", result["commits"] / result["seconds"])
             results.add(name, "wake-ups", total(used, "wake-ups") / result["commits"])
     for name, rival in rivals.items():  # counting slows the nodes down, so it has a run of its own
-        if calls := rival.system_calls_per_commit(kind, n):
+        if calls := rival.system_calls_per_commit(**load):
             results.add(name, "system calls", calls)
     results.first_columns = ["commits/s", "p50, µs", "p99, µs", "p99.9, µs"]
     results.print()
@@ -113,7 +84,7 @@ def test_the_cost_of_a_byte(world, rows, clients, statements):
     rivals = {**start_rivals(world, sample, clients), NATIVE: NativeReceiver(world, sample)}
     for name in turns(rivals):
         os.sync()
-        result, used = rivals[name].measure("clients", clients)
+        result, used = rivals[name].measure(clients=clients)
         gigabytes = result["bytes"] / 1e9
         results.add(name, "MB/s", result["bytes"] / 1e6 / result["seconds"])
         results.add(name, "the leader's busiest thread, CPU s/GB",
@@ -138,7 +109,7 @@ def test_compression_on_narrow_links(world, rows, clients):
     for place in places[1:]:
         network.narrow(place, 500)
     for name in turns(rivals):
-        result = rivals[name].source.run("clients", clients, SECONDS)
+        result = rivals[name].source.run(SECONDS, clients=clients)
         results.add(name, "MB/s", result["bytes"] / 1e6 / result["seconds"])
     results.print()
     results.print_ratios("this build")
@@ -166,7 +137,7 @@ def test_a_sustained_load(world):
     cluster.holdfast("setting", "set", "archive_expire=60")
     uploads = Uploads(world, cluster).set(interval="DEFAULT")
     cluster.add_user("repl")
-    source.run("clients", 1, 1)
+    source.run(1, clients=1)
     serving = cluster.followers()[0]
     reader = world.start(built("tests/bench/stream_reader"), "follow", serving.port, "repl", PASSWORD, log="reader.log")
 
@@ -192,7 +163,7 @@ def test_a_sustained_load(world):
             "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes}.items()}
 
     processors, this_minute, began, seen = ProcessorTime(), ProcessorTime(), now(), []
-    source.begin("rate", RATE, 60 * MINUTES)
+    source.begin(60 * MINUTES, rate=RATE)
     for step in range(1, 6 * MINUTES):
         time.sleep(max(began + 10 * step - now(), 0))
         if step == MINUTES:

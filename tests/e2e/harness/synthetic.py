@@ -9,8 +9,9 @@ from collections import Counter
 from pathlib import Path
 
 import pymysql
+import pytest
 
-from .bench import RELAXED
+from .bench import RELAXED, SECONDS, cluster_of
 from .long_binlog import sysbench_rows
 from .network import LOOPBACK
 from .programs import built
@@ -61,10 +62,10 @@ class SyntheticSource:
             cursor.execute(f"CHECKSUM {name}")
             return int(cursor.fetchone()[0])
 
-    def begin(self, kind, n, seconds):
-        """`kind` is "clients" or "rate"."""
+    def begin(self, seconds, clients=0, rate=0):
+        """Starts a load of `rate` transactions a second, from clients that wait for their ACKs. 0 means no limit."""
         self.finished, self.ends_at = len(self.results()), time.monotonic() + seconds
-        print(kind, n, seconds, file=self.process.popen.stdin, flush=True)
+        print(clients, rate, seconds, file=self.process.popen.stdin, flush=True)
 
     def result(self):
         """Waits for the end of the load. It sleeps until then, because polling would disturb the measurement."""
@@ -74,8 +75,8 @@ class SyntheticSource:
             time.sleep(0.05)
         return self.results()[-1]
 
-    def run(self, kind, n, seconds):
-        self.begin(kind, n, seconds)
+    def run(self, seconds, **load):
+        self.begin(seconds, **load)
         return self.result()
 
 
@@ -104,3 +105,33 @@ def count_system_calls(world, pids, seconds, function):
     result = function()
     count = re.search(r"^(\d+),", perf.popen.communicate()[1], re.M)
     return count and int(count[1]), result
+
+
+class Receivers:
+    """Three nodes of one build that follow a source of their own."""
+
+    def __init__(self, world, sample, program, places=None):
+        """With `places`, the first node leads, and has the source beside it."""
+        self.world, self.source = world, SyntheticSource(world, sample, *(places or [])[:1])
+        self.cluster = cluster_of(world, program, places)
+        if places and self.cluster.leader() is not self.cluster.nodes[0]:
+            self.cluster.holdfast("member", "lead", self.cluster.nodes[0].id)
+        self.cluster.holdfast("setting", "set", "max_binlog_total_size=300M")
+        self.cluster.follow(self.source, "start=oldest")
+
+    def measure(self, **load):
+        """Returns the source's result, and what the threads of each node have used. The leader comes first."""
+        for _ in range(3):
+            nodes = [self.cluster.leader(), *self.cluster.followers()]
+            before = [thread_usage(node.process.pid) for node in nodes]
+            result = self.source.run(SECONDS, **load)
+            used = [thread_usage(node.process.pid) - earlier for node, earlier in zip(nodes, before)]
+            if self.cluster.leader() is nodes[0]:
+                return result, used
+            self.world.note("the leader has changed, as it does if its disk stalls; measuring again")
+        pytest.fail("the leader has changed during three measurements in a row")
+
+    def system_calls_per_commit(self, **load):
+        count, result = count_system_calls(self.world, [node.process.pid for node in self.cluster], 2,
+                                           lambda: self.source.run(2, **load))
+        return count and count / result["commits"]

@@ -1,0 +1,75 @@
+"""Holdfast alone, with more load than the machine sustains, and with background work that competes with commits."""
+import collections
+import os
+import time
+
+import pytest
+
+from harness import MYSQL_9_7, PASSWORD, Uploads, flavours, footprint, now
+from harness.bench import SECONDS, ProcessorTime, Results, builds, turns
+from harness.programs import built
+from harness.synthetic import Receivers, record_sample
+
+MINUTES = float(os.environ.get("HOLDFAST_BENCH_MINUTES", 10))
+CLIENTS = int(os.environ.get("HOLDFAST_BENCH_CLIENTS", 1000))  # each waits for the ACK of its transaction of 2.6 kB
+
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(60 * MINUTES + 3000)]
+
+
+class BackgroundWork:
+    """An archive that expires, purging, and a replica of a follower."""
+
+    def __init__(self, world, receivers):
+        self.cluster = cluster = receivers.cluster
+        cluster.holdfast("setting", "set", "max_binlog_total_size=1G")
+        cluster.holdfast("setting", "set", "archive_expire=60")
+        self.uploads = Uploads(world, cluster).set(interval="DEFAULT")
+        cluster.add_user("repl")
+        receivers.source.run(1, clients=1)
+        self.serving = cluster.followers()[0]
+        self.reader = world.start(built("tests/bench/stream_reader"), "follow", self.serving.port, "repl", PASSWORD,
+                                  log="reader.log")
+
+    def lags(self):
+        """In megabytes."""
+        assert self.reader.running, self.reader.output
+        return {"the reader's lag": self.serving.status()["replicas"][0]["unsent_bytes"] / 1e6,
+                "the archive's lag": self.uploads.show()["archive"]["lag_bytes"] / 1e6}
+
+
+def sustained_rate(receivers):
+    result = receivers.source.run(3 * SECONDS, clients=CLIENTS)
+    return int(result["commits"] / result["seconds"])
+
+
+def problems_of(node):
+    return {problem["kind"] for problem in node.status()["problems"]}
+
+
+@flavours(soak=MYSQL_9_7)
+def test_an_overload(world):
+    """The clients ask for one and a half times the commits that the machine sustains."""
+    receivers = Receivers(world, record_sample(world, 12), built("holdfastd"))
+    cluster, source, work = receivers.cluster, receivers.source, BackgroundWork(world, receivers)
+    rate, leader, results = sustained_rate(receivers), cluster.leader(), Results()
+    term, problems = leader.variables()["term"], collections.Counter()
+    processors, began, steps = ProcessorTime(), now(), int(12 * MINUTES)
+    source.begin(60 * MINUTES, clients=CLIENTS, rate=rate * 3 // 2)
+    for step in range(1, steps):
+        time.sleep(max(began + 5 * step - now(), 0))
+        problems.update(problems_of(cluster.nodes[step % 3]))
+        memory = {f"memory of {node}": footprint.own_memory(node.process.pid) / 1e6 for node in cluster}
+        for what, megabytes in {**memory, **work.lags()}.items():
+            results.add(f"quarter {4 * step // steps + 1}", what, megabytes)
+    result, (busy, steal) = source.result(), processors.percentages()
+    results.print()
+    print(f"{result['commits'] / result['seconds']:,.0f} of {rate * 3 // 2:,} transactions/s, "
+          f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time.",
+          "ACKs in ms:", {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")},
+          f"Problems in {steps - 1} samples:", dict(problems))
+    work.uploads.wait_caught_up(600)
+    assert leader.variables()["term"] == term, "the leader has changed"
+    assert result["slowest"] <= max(10 * result["p50"], 500_000)
+    for node in cluster:
+        what = f"memory of {node}"
+        assert results.median("quarter 4", what) < 1.1 * results.median("quarter 2", what) + 20, f"{what} grows"
