@@ -61,13 +61,13 @@ void rio_report_canceled_put(struct rio *rio)
 static void snapshot_put_files(struct env_msg *msg);
 
 /* Runs on the thread that writes the log (the wal env). */
-static void snapshot_put_write(struct env_msg *msg)
+static void snapshot_put_compact(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
     struct put *put = &rio->put;
     struct errmsg em;
-    int rv = snapshot_write(rio->wal_env, rio->dir, SNAPSHOT_FILE, &put->snapshot, &em);
-    if (!rv && !put->replaces_log) {
+    int rv = 0;
+    if (!put->replaces_log) {
         /* libraft has the trailing entries in memory, so they need not keep a damaged segment */
         rv = wal_compact(
             rio->wal, wal_has_condemned(rio->wal) ? put->snapshot.index - 1 : put->compact_disk_to,
@@ -76,7 +76,7 @@ static void snapshot_put_write(struct env_msg *msg)
     put->is_stored = true;
     put->leaves_damage = !put->replaces_log && wal_has_condemned(rio->wal);
     if (rv) {
-        env_fatal(rio->wal_env, "cannot store the snapshot: %s; this node stops", em.text);
+        env_fatal(rio->wal_env, "cannot compact the write-ahead log: %s; this node stops", em.text);
     }
     if (!put->replaces_log && put->kind == RIO_SNAPSHOT_QUIET) {
         wal_shrink(rio->wal);
@@ -120,20 +120,21 @@ static void snapshot_put_files(struct env_msg *msg)
 }
 
 /* Runs on the spare env, so that no commit waits for these syncs. */
-static void snapshot_put_copy(struct env_msg *msg)
+static void snapshot_put_write(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);
     struct errmsg em;
-    if (snapshot_write(rio->spare_env, rio->dir, SNAPSHOT_COPY_FILE, &rio->put.snapshot, &em)) {
+    if (snapshot_write(rio->spare_env, rio->dir, SNAPSHOT_COPY_FILE, &rio->put.snapshot, &em) ||
+        snapshot_write(rio->spare_env, rio->dir, SNAPSHOT_FILE, &rio->put.snapshot, &em)) {
         env_fatal(rio->spare_env, "cannot store the snapshot: %s; this node stops", em.text);
     }
-    env_post_run(rio->wal_env, msg, snapshot_put_write);
+    env_post_run(rio->wal_env, msg, snapshot_put_compact);
 }
 
 /* Runs on the wal env, after a new term that came with a leader's snapshot has been stored. */
 static void snapshot_put_after_term(struct env_msg *msg)
 {
-    env_post_run(CONTAINER_OF(msg, struct rio, put.msg)->spare_env, msg, snapshot_put_copy);
+    env_post_run(CONTAINER_OF(msg, struct rio, put.msg)->spare_env, msg, snapshot_put_write);
 }
 
 static void snapshot_put_begin(void *arg)
