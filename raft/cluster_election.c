@@ -188,6 +188,18 @@ void cluster_election_process_gone(struct cluster *c, uint64_t id)
     }
 }
 
+/* A candidate with a shorter log cannot get this node's vote, so this node does not wait for its
+ * turn. Under load, one follower's log is usually a little shorter (raft/flow.c). */
+void cluster_election_asked(struct cluster *c, const struct raft_request_vote *request)
+{
+    struct election *e = c->election;
+    bool is_shorter = request->last_log_term == rio_term_at(c->rio, core_last(c->core)) &&
+                      request->last_log_index < core_last(c->core);
+    if (is_shorter && e->gone_leader && !e->tries) {
+        env_timer_start(&e->timer, 0);
+    }
+}
+
 void cluster_election_renew(struct cluster *c)
 {
     c->election->gone_at = env_now(c->loop);

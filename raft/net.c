@@ -416,6 +416,9 @@ static void net_on_raft(struct cluster *c, uint64_t id, enum message_kind kind, 
         message_raft_free(&message);
         return;
     }
+    if (message.type == RAFT_REQUEST_VOTE) {
+        cluster_election_asked(c, &message.request_vote);
+    }
     if (message.type == RAFT_APPEND_ENTRIES_RESULT) {
         net_on_append_result(c, &message);
     } else {
