@@ -514,12 +514,12 @@ static void cluster_on_core_closed(void *owner)
     formation_close(&c->formation);
     state_free(c->state);
     cluster_address_free(c);
-    flow_free(c);
     cluster_offers_free(c);
     cluster_losses_free(c);
-    void *parts[] = {c->proposals,  c->snapshots,  c->reports,   c->questions, c->election,
-                     c->installing, c->members,    c->admission, c->joining,   c->net,
-                     c->costs,      c->succession, c->scrub,     c->refetch};
+    void *parts[] = {c->proposals, c->snapshots,  c->reports, c->questions,
+                     c->election,  c->installing, c->members, c->admission,
+                     c->joining,   c->net,        c->costs,   c->succession,
+                     c->scrub,     c->refetch,    c->flow};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         mem_free(parts[i]);
     }
@@ -547,6 +547,7 @@ static void cluster_on_store_closed(void *arg)
     cluster_members_close(c);
     cluster_admit_close(c);
     cluster_join_close(c);
+    flow_close(c);
     net_close(c, cluster_on_net_closed);
 }
 

@@ -356,7 +356,7 @@ uint64_t cluster_only_link_for(const struct cluster *c);
 
 /* flow.c: entries on their way to the other members */
 void flow_open(struct cluster *c);
-void flow_free(struct cluster *c);
+void flow_close(struct cluster *c);
 void flow_send(struct cluster *c, const struct raft_message *append);
 /* Gives a member's answer to an append to libraft. */
 void flow_receive(struct cluster *c, struct raft_message *answer);

@@ -11,6 +11,13 @@
  * Example: n3 is 80 ms away. n1 sends it entries 11 to 20. 20 ms later libraft offers 11 to 24, and
  * n1 sends 21 to 24.
  *
+ * A commit needs only a majority. While entries follow each other closely, the other members get
+ * them in batches, HOLD_MS apart, and so need fewer writes and wake-ups. A batch usually leaves
+ * together with a new entry. If its member then answers first, the two change places.
+ *
+ * Example: n1 leads, and n2 answers before n3. Then n2's disk stalls. n3 gets the waiting entry
+ * with its next batch and answers first, so the later entries go to n3 at once.
+ *
  * A follower does not repeat an answer within REPEAT_MS. Otherwise it would also answer the message
  * that tells it of a commit, and wake the leader for nothing.
  *
@@ -21,6 +28,7 @@
 #include "protocol/base/mutation.h"
 #include "raft/core/configuration.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
 enum {
@@ -28,11 +36,14 @@ enum {
     /* Entries stop at this many queued bytes, so that there is always room for other messages. */
     QUEUED_MAX = PEERS_PENDING_MAX / 2,
     REPEAT_MS = HEARTBEAT_MS / 4, /* so each of libraft's heartbeats is answered */
+    HOLD_MS = 2, /* the least time between two batches for a member that no commit waits for */
+    HOLD_BYTES = 64 << 10, /* a batch of this size is sent at once */
     MARKS = CORE_WINDOW + 1,
     FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
 };
 
 struct run {
+    struct cluster *cluster;
     uint64_t id;   /* of the member; 0: this struct is unused */
     uint64_t term; /* 0: no run is under way */
     /* Log indexes, in ascending order: the entry before the run's first one, and the last one that
@@ -41,6 +52,10 @@ struct run {
     bool accepted;         /* the member has said that its log reaches `base` */
     uint64_t refused_at;   /* when a refusal last ended a run */
     uint64_t bytes[MARKS]; /* at index % MARKS: the bytes of the run up to this entry */
+    bool is_outrun;        /* others made a majority for the entries of its last answer before it */
+    uint64_t sent_at;      /* when an append last left for the member */
+    size_t held;           /* the bytes of the appends that are held back */
+    struct env_timer hold; /* sends them, unless a later append does */
 };
 
 struct flow {
@@ -60,6 +75,29 @@ static struct run *flow_find(const struct cluster *c, uint64_t id)
     return NULL;
 }
 
+/* Call it when the member has been sent everything that was held back. */
+static void run_note_sending(struct run *r)
+{
+    r->held = 0;
+    r->sent_at = env_now(r->cluster->loop);
+    env_timer_stop(&r->hold);
+}
+
+static void run_send_held(struct env_timer *timer)
+{
+    struct run *r = CONTAINER_OF(timer, struct run, hold);
+    peers_flush(r->cluster->peers, r->id);
+    run_note_sending(r);
+}
+
+static void run_free(struct run *r)
+{
+    if (r) {
+        env_timer_close(&r->hold);
+    }
+    mem_free(r);
+}
+
 /* Takes a free place, or that of a node which is not a member any more. */
 static struct run *flow_add(struct cluster *c, uint64_t id)
 {
@@ -68,8 +106,10 @@ static struct run *flow_add(struct cluster *c, uint64_t id)
            cluster_server(c, c->flow->runs[i]->id)) {
         i++;
     }
-    mem_free(c->flow->runs[i]);
-    return c->flow->runs[i] = MEM_NEW(struct run, .id = id);
+    run_free(c->flow->runs[i]);
+    struct run *r = c->flow->runs[i] = MEM_NEW(struct run, .cluster = c, .id = id);
+    env_timer_open(c->loop, &r->hold, run_send_held);
+    return r;
 }
 
 static bool run_has_room(const struct cluster *c, const struct run *r)
@@ -79,11 +119,21 @@ static bool run_has_room(const struct cluster *c, const struct run *r)
            (unstored < UNSTORED_MAX && peers_pending(c->peers, r->id) < QUEUED_MAX);
 }
 
-static void flow_send_frame(struct cluster *c, const struct raft_message *m, unsigned n_entries)
+static void run_send_frame(struct run *r, const struct raft_message *m, unsigned n_entries)
 {
+    struct cluster *c = r->cluster;
     LOCAL_BUF(b, FRAME_MAX);
     struct span rest = message_append_put(&b, m, n_entries);
-    net_send_parts(c, m->server_id, &b, rest);
+    uint64_t now = env_now(c->loop), due = r->sent_at + HOLD_MS * ENV_MS;
+    size_t held = r->held + b.len + rest.len;
+    if (r->is_outrun && n_entries && now < due && held < HOLD_BYTES) {
+        r->held = held;
+        peers_hold(c->peers, r->id, &b, rest);
+        env_timer_start(&r->hold, due - now);
+    } else {
+        net_send_parts(c, r->id, &b, rest);
+        run_note_sending(r);
+    }
 }
 
 static void append_skip(struct raft_append_entries *a, unsigned n)
@@ -102,7 +152,7 @@ static void run_send_entries(struct cluster *c, struct run *r, struct raft_messa
     struct raft_append_entries *a = &m->append_entries;
     while (a->n_entries && run_has_room(c, r)) {
         unsigned n = message_entries_fit(a->entries, a->n_entries);
-        flow_send_frame(c, m, n);
+        run_send_frame(r, m, n);
         for (unsigned i = 0; i < n; i++, r->sent++) {
             r->bytes[(r->sent + 1) % MARKS] = r->bytes[r->sent % MARKS] + a->entries[i].buf.len;
         }
@@ -120,13 +170,13 @@ void flow_send(struct cluster *c, const struct raft_message *message)
     bool in_run = r->term == a->term && prev >= r->base && prev <= r->offered &&
                   (prev <= r->sent || rio_term_at(c->rio, r->sent)) && !MUTATED(RESEND);
     if (!in_run && !a->n_entries) {
-        flow_send_frame(c, &m, 0);
+        run_send_frame(r, &m, 0);
         return;
     }
     if (!in_run) {
         r->term = a->term;
         r->base = r->stored = r->sent = r->offered = prev;
-        r->accepted = false;
+        r->accepted = r->is_outrun = false;
     }
     r->offered = end > r->offered ? end : r->offered;
     uint64_t sent_before = r->sent;
@@ -140,7 +190,7 @@ void flow_send(struct cluster *c, const struct raft_message *message)
     if (r->sent == sent_before) {
         /* A heartbeat. While libraft still searches for the end of the member's log, it ignores the
          * refusal of any other index than its own. */
-        flow_send_frame(c, r->accepted || prev > r->sent ? &m : message, 0);
+        run_send_frame(r, r->accepted || prev > r->sent ? &m : message, 0);
     }
 }
 
@@ -187,6 +237,19 @@ static void run_on_refusal(struct cluster *c, struct run *r)
     }
 }
 
+/* Have enough other voters stored this entry to make a majority with the leader? */
+static bool flow_others_suffice(const struct cluster *c, const struct run *r, uint64_t index)
+{
+    const struct raft_configuration *members = core_members(c->core);
+    size_t others = 0;
+    for (unsigned i = 0; i < members->n; i++) {
+        const struct raft_server *s = &members->servers[i];
+        others += s->role == RAFT_VOTER && s->id != r->id && s->id != c->id &&
+                  rio_matched(c->rio, s->id, s->address) >= index;
+    }
+    return others >= cluster_voters(c) / 2;
+}
+
 void flow_receive(struct cluster *c, struct raft_message *m)
 {
     struct run *r = flow_find(c, m->server_id);
@@ -197,6 +260,9 @@ void flow_receive(struct cluster *c, struct raft_message *m)
     } else if (in_run && answer.last_log_index > r->sent) {
         r->term = 0; /* the member has these entries from an earlier run */
     } else if (in_run && answer.last_log_index >= r->stored) {
+        if (answer.last_log_index > r->stored) {
+            r->is_outrun = flow_others_suffice(c, r, answer.last_log_index);
+        }
         r->stored = answer.last_log_index;
         r->accepted = true;
     }
@@ -216,10 +282,10 @@ void flow_open(struct cluster *c)
     c->flow = mem_new(sizeof *c->flow);
 }
 
-void flow_free(struct cluster *c)
+void flow_close(struct cluster *c)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
-        mem_free(c->flow->runs[i]);
+        run_free(c->flow->runs[i]);
+        c->flow->runs[i] = NULL;
     }
-    mem_free(c->flow);
 }

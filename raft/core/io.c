@@ -29,7 +29,7 @@ static void rio_turned(struct rio *rio)
         rio_knew_leader(rio, rio->ballot.term, core_id(core_of(&rio->io)));
     }
     rio_floor_look(rio);
-    rio_start_batch(rio);
+    rio_start_batch_soon(rio);
     rio->handler->turned(rio->owner);
 }
 
@@ -139,7 +139,10 @@ static int io_send(struct raft_io *io, struct raft_io_send *req, const struct ra
     struct finished_send *sent = MEM_NEW(struct finished_send, .rio = rio, .req = req, .cb = cb);
     struct raft_message copy = *message;
     workaround_send(&rio->workaround, &copy);
-    if (rio->handler->send && !rio->closing && !rio_hold_for_ballot(rio, &copy)) {
+    /* One answer is enough for all appends that were written together. */
+    bool is_superseded = rio->answer_follows && copy.type == RAFT_APPEND_ENTRIES_RESULT &&
+                         !copy.append_entries_result.rejected;
+    if (rio->handler->send && !rio->closing && !is_superseded && !rio_hold_for_ballot(rio, &copy)) {
         rio_send_to_member(rio, &copy);
     }
     rio->sends++;
@@ -591,7 +594,7 @@ static void rio_on_closed(struct env_msg *msg)
 void rio_finish_close(struct rio *rio)
 {
     if (rio->batch.busy || rio->probe.busy || rio->put.busy || rio->scrub.busy || rio->sends ||
-        rio->finished) {
+        rio->start_msg.run || rio->finished) {
         return;
     }
     rio->finished = true;

@@ -143,6 +143,7 @@ uint64_t rio_stored_at(const struct rio *rio);
 /* While we lead and propose nothing more: tells the followers of the last commit now, not with the
  * next heartbeat. */
 void rio_tell_commit(struct rio *rio);
+bool rio_writing(const struct rio *rio); /* something is being written to the log, or is queued */
 
 /* While we lead: the index up to which that member's log equals ours; 0: not known yet. */
 uint64_t rio_matched(const struct rio *rio, uint64_t id, const char *address);

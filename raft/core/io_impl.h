@@ -156,7 +156,8 @@ struct rio {
     raft_io_tick_cb tick;
     raft_io_recv_cb recv;
     raft_io_close_cb closed;
-    struct env_msg closed_msg, wal_close_msg;
+    struct env_msg closed_msg, wal_close_msg, start_msg;
+    bool answer_follows; /* libraft is being told of an append that is not the last of its batch */
     bool closing, finished;
     struct workaround workaround;
     /* libraft's clock is ahead of the loop's by this many ms. We advance it to make libraft begin
@@ -240,8 +241,9 @@ int rio_truncate(struct raft_io *io, raft_index index);
 /* begins to write all queued appends and truncations as one batch, unless a batch is being
  * written */
 void rio_start_batch(struct rio *rio);
-void rio_tend_spares(struct rio *rio);   /* on the wal env: begins a job of wal_spare_begin */
-bool rio_writing(const struct rio *rio); /* something is being written to the log, or is queued */
+/* The same at the end of the loop's turn, so that entries that arrive together share a write. */
+void rio_start_batch_soon(struct rio *rio);
+void rio_tend_spares(struct rio *rio); /* on the wal env: begins a job of wal_spare_begin */
 /* Cancels what is queued, newest first. The other order would make libraft truncate the same
  * entries twice. */
 void rio_cancel_queued(struct rio *rio);

@@ -115,7 +115,9 @@ static void rio_on_batch_written(struct env_msg *msg)
     while (item) {
         struct item *next = item->next;
         if (item->kind == ITEM_APPEND) {
+            rio->answer_follows = next && next->kind == ITEM_APPEND;
             item->req->cb(item->req, 0);
+            rio->answer_follows = false;
         } else if (item->kind == ITEM_BALLOT) {
             rio_ballot_stored(rio, item->ballot);
         }
@@ -143,7 +145,7 @@ static void rio_write_batch(struct env_msg *msg)
 
 /* The log must not run far ahead of the binlog files, because the difference stays in memory. While
  * it waits, the leader sends only as much as it would to a slow log (raft/flow.c). Each tick tries
- * again. A leader stops reading from the source at half of this limit.
+ * again. A leader stops reading from the source at half of this limit, or earlier (store_is_full).
  *
  * Example: n3's disk writes 20 MB/s. The source writes 30 MB/s, which take 6 MB/s in the log. */
 static bool rio_files_are_behind(const struct rio *rio)
@@ -165,6 +167,24 @@ void rio_start_batch(struct rio *rio)
     env_post_run(rio->wal_env, &rio->batch.msg, rio_write_batch);
 }
 
+static void rio_on_start_due(struct env_msg *msg)
+{
+    struct rio *rio = CONTAINER_OF(msg, struct rio, start_msg);
+    msg->run = NULL;
+    if (rio->closing) {
+        rio_finish_close(rio);
+    } else {
+        rio_start_batch(rio);
+    }
+}
+
+void rio_start_batch_soon(struct rio *rio)
+{
+    if (rio->first && !rio->batch.busy && !rio->closing) {
+        env_post_once(rio->loop, &rio->start_msg, rio_on_start_due);
+    }
+}
+
 static void rio_add_item(struct rio *rio, struct item item)
 {
     struct item *copy = mem_dup(&item, sizeof item);
@@ -175,7 +195,7 @@ static void rio_add_item(struct rio *rio, struct item item)
 static void rio_queue_item(struct rio *rio, struct item item)
 {
     rio_add_item(rio, item);
-    rio_start_batch(rio);
+    rio_start_batch_soon(rio);
 }
 
 void rio_queue_ballot(struct rio *rio)

@@ -251,31 +251,35 @@ static void conn_send_wire(struct conn *c)
     }
 }
 
-static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
+/* Adds frames to c->wire, without sending them. */
+static bool conn_put(struct conn *c, struct buf *head, struct span rest)
 {
     struct errmsg em;
-    c->bytes += head->len + rest.len;
-    if (!c->tls) {
-        buf_bytes(head, rest.data, rest.len);
-    }
     if (head->err) {
         return false;
     }
-    if (!c->tls) {
-        env_stream_write(c->stream, head);
-        return true;
-    }
-    int rv = tls_write(c->tls, head->data, head->len, &c->wire, &em);
-    if (!rv && rest.len) {
-        rv = tls_write(c->tls, rest.data, rest.len, &c->wire, &em);
+    const struct span parts[] = {{head->data, head->len}, rest};
+    int rv = 0;
+    for (size_t i = 0; i < 2 && !rv && parts[i].len; i++) {
+        c->bytes += parts[i].len;
+        if (c->tls) {
+            rv = tls_write(c->tls, parts[i].data, parts[i].len, &c->wire, &em);
+        } else {
+            buf_bytes(&c->wire, parts[i].data, parts[i].len);
+        }
     }
     buf_reset(head);
     if (rv) {
         conn_end(c, rv, em.text);
-        return false;
     }
+    return !rv;
+}
+
+static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
+{
+    bool is_put = conn_put(c, head, rest);
     conn_send_wire(c);
-    return true;
+    return is_put;
 }
 
 static bool conn_write(struct conn *c, struct buf *frames)
@@ -805,6 +809,20 @@ size_t peers_pending(const struct peers *p, uint64_t id)
 bool peers_send_parts(struct peers *p, uint64_t id, struct buf *head, struct span rest)
 {
     return peers_up(p, id) && conn_write_parts(peers_find(p, id)->out, head, rest);
+}
+
+void peers_hold(struct peers *p, uint64_t id, struct buf *head, struct span rest)
+{
+    if (peers_up(p, id)) {
+        (void)conn_put(peers_find(p, id)->out, head, rest);
+    }
+}
+
+void peers_flush(struct peers *p, uint64_t id)
+{
+    if (peers_up(p, id)) {
+        conn_send_wire(peers_find(p, id)->out);
+    }
 }
 
 bool peers_send(struct peers *p, uint64_t id, struct buf *frames)

@@ -80,7 +80,10 @@ bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
 /* The same for a frame that continues with `rest`. With TLS, these bytes are encrypted where they
  * are, without a copy. */
 bool peers_send_parts(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
-/* The same for one MESSAGE_REPORT. The peer answers it, and that measures the round trip. */
+/* As peers_send_parts, but the frame leaves only with the next one, or at peers_flush. */
+void peers_hold(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
+void peers_flush(struct peers *peers, uint64_t id);
+/* As peers_send, for one MESSAGE_REPORT. The peer answers it, and that measures the round trip. */
 void peers_send_report(struct peers *peers, uint64_t id, struct buf *frame);
 /* The shortest of the last round trips to this peer, in ns; 0: not measured yet. */
 uint64_t peers_round_trip(const struct peers *peers, uint64_t id);

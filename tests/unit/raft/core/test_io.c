@@ -165,6 +165,7 @@ static void append_all_and_close(struct node *n)
 {
     for (unsigned i = 0; i < APPENDS; i++) {
         append(n, i);
+        rio_start_batch(n->rio);
     }
     sim_stop(host);
 }
