@@ -134,10 +134,7 @@ struct writer {
     struct rebuild *rebuilds, **rebuilds_tail;
     /* the purge in progress, whose next step is already posted; NULL: none */
     struct purge *purging;
-    struct {
-        struct env *env;   /* NULL until it is needed */
-        atomic_bool stops; /* the store is closing; the thread `env` reads this */
-    } trash;
+    struct trash *trash; /* NULL until it is needed */
     bool closing;
     bool dirty;              /* the newest file has bytes that are not synced */
     uint64_t written_behind; /* its bytes below this offset are on their way to the disk */

@@ -4,6 +4,9 @@
  * hold up the writes to the newest file, and soon the acknowledgements. So a purge only renames a
  * large file into the directory trash/, which another thread empties.
  *
+ * Freeing that much at once also stalls the writes to the log. So the thread shortens a file in
+ * steps with pauses, unless a reader or another name still leads to it.
+ *
  * Failure modes: a file that cannot be renamed, for example on a full disk, is unlinked at once.
  * What is left in trash/ after a stop, a crash or an error is deleted after the next start. */
 #include "protocol/base/check.h"
@@ -16,42 +19,108 @@
 /* A file is large from this many index blocks on: 16 MiB. */
 enum { LARGE_BLOCKS = 16 };
 
+/* A file is shortened by so many bytes at a time, with this pause between two steps. */
+enum { STEP_BYTES = 4 << 20, PAUSE_MS = 4 };
+
 struct deletion {
     struct env_msg msg;
-    struct writer *writer;
+    struct trash *trash;
+    struct deletion *next;
     char *path;
 };
 
-/* Runs on the trash env. */
-static void trash_delete(struct env_msg *msg)
+struct trash {
+    struct env *env;
+    struct env_msg open_msg, close_msg;
+    /* The next members are used on `env` only. */
+    struct deletion *first, **tail; /* `tail` is valid only while `first` is not NULL */
+    struct env_timer pause;
+};
+
+/* ---- on the trash env ---- */
+
+static void trash_forget_first(struct trash *t)
 {
-    struct deletion *d = CONTAINER_OF(msg, struct deletion, msg);
-    struct env *env = d->writer->trash.env;
-    struct errmsg em;
-    if (!atomic_load(&d->writer->trash.stops) && dirs_unlink(env, mem_str(d->path), &em)) {
-        env_log(env, ENV_WARN, "storage: cannot delete a purged file: %s", em.text);
-    }
+    struct deletion *d = t->first;
+    t->first = d->next;
     mem_free(d->path);
     mem_free(d);
 }
 
+/* False: the file is small by now, or cannot be shortened. */
+static bool trash_shorten(struct env *env, const char *path)
+{
+    LOCAL_FILE(file);
+    uint64_t size;
+    return !env_open(env, path, ENV_WRITE, &file, NULL) && env_is_sole_user(file) &&
+           !env_size(file, &size, NULL) && size > STEP_BYTES &&
+           !env_truncate(file, size - STEP_BYTES, NULL);
+}
+
+static void trash_step(struct env_timer *timer)
+{
+    struct trash *t = CONTAINER_OF(timer, struct trash, pause);
+    struct errmsg em;
+    if (!trash_shorten(t->env, t->first->path)) {
+        if (dirs_unlink(t->env, mem_str(t->first->path), &em)) {
+            env_log(t->env, ENV_WARN, "storage: cannot delete a purged file: %s", em.text);
+        }
+        trash_forget_first(t);
+    }
+    if (t->first) {
+        env_timer_start(timer, PAUSE_MS * ENV_MS);
+    }
+}
+
+static void trash_take(struct env_msg *msg)
+{
+    struct deletion *d = CONTAINER_OF(msg, struct deletion, msg);
+    struct trash *t = d->trash;
+    if (!t->first) {
+        t->tail = &t->first;
+        env_timer_start(&t->pause, 0);
+    }
+    *t->tail = d;
+    t->tail = &d->next;
+}
+
+static void trash_run_open(struct env_msg *msg)
+{
+    struct trash *t = CONTAINER_OF(msg, struct trash, open_msg);
+    env_timer_open(t->env, &t->pause, trash_step);
+}
+
+static void trash_run_close(struct env_msg *msg)
+{
+    struct trash *t = CONTAINER_OF(msg, struct trash, close_msg);
+    env_timer_close(&t->pause);
+    while (t->first) {
+        trash_forget_first(t);
+    }
+}
+
+/* ---- on the storage thread ---- */
+
 static int trash_start(struct writer *w, struct errmsg *em)
 {
-    if (w->trash.env) {
+    struct env *env;
+    if (w->trash) {
         return 0;
     }
-    int rv = env_spawn(w->env, "trash", &w->trash.env);
+    int rv = env_spawn(w->env, "trash", &env);
     if (rv) {
         return err_set(em, rv, "cannot start a thread: %s", err_text(rv));
     }
-    env_background(w->trash.env);
+    env_background(env);
+    w->trash = MEM_NEW(struct trash, .env = env);
+    env_post_run(env, &w->trash->open_msg, trash_run_open);
     return 0;
 }
 
 static void trash_post(struct writer *w, const char *path)
 {
-    struct deletion *d = MEM_NEW(struct deletion, .writer = w, .path = mem_str(path));
-    env_post_run(w->trash.env, &d->msg, trash_delete);
+    struct deletion *d = MEM_NEW(struct deletion, .trash = w->trash, .path = mem_str(path));
+    env_post_run(w->trash->env, &d->msg, trash_take);
 }
 
 int trash_put(struct writer *w, const struct filelist_file *file, struct errmsg *em)
@@ -93,8 +162,9 @@ void trash_resume(struct writer *w)
 
 void trash_close(struct writer *w)
 {
-    if (w->trash.env) {
-        atomic_store(&w->trash.stops, true);
-        env_join(w->trash.env);
+    if (w->trash) {
+        env_post_run(w->trash->env, &w->trash->close_msg, trash_run_close);
+        env_join(w->trash->env);
+        mem_free(w->trash);
     }
 }

@@ -182,6 +182,7 @@ static const struct env_ops env_uv_ops = {
     .write_behind = file_write_behind,
     .sync = file_sync,
     .truncate = file_truncate,
+    .is_sole_user = file_is_sole_user,
     .size = file_size,
     .close = file_close,
     .rename = file_rename,

@@ -17,6 +17,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -215,6 +216,16 @@ int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em)
     return rv ? err_errno(em, errno, "cannot truncate %s to %llu bytes", file->path,
                           (unsigned long long)size)
               : 0;
+}
+
+/* The kernel grants a write lease only on a file that is open nowhere else. If somebody opens the
+ * file during the lease, the kernel sends a signal, which must be one that is ignored. */
+bool file_is_sole_user(struct env_file *file)
+{
+    struct stat st;
+    return !lstat(file->path, &st) && S_ISREG(st.st_mode) && st.st_nlink == 1 &&
+           !fcntl(file->fd, F_SETSIG, SIGURG) && !fcntl(file->fd, F_SETLEASE, F_WRLCK) &&
+           !fcntl(file->fd, F_SETLEASE, F_UNLCK);
 }
 
 int file_size(struct env_file *file, uint64_t *size, struct errmsg *em)

@@ -173,6 +173,7 @@ void file_hint(struct env_file *file, size_t n, uint64_t at);
 void file_write_behind(struct env_file *file, uint64_t n, uint64_t at);
 int file_sync(struct env_file *file, struct errmsg *em);
 int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em);
+bool file_is_sole_user(struct env_file *file);
 int file_size(struct env_file *file, uint64_t *size, struct errmsg *em);
 bool file_room(struct env *env, const char *path, uint64_t *left, uint64_t *size);
 void file_close(struct env_file *file);

@@ -214,6 +214,9 @@ struct env_ops {
     /* returns when the file's data and size are on stable storage */
     int (*sync)(struct env_file *file, struct errmsg *em);
     int (*truncate)(struct env_file *file, uint64_t size, struct errmsg *em);
+    /* True: the file's path is its only name and no symbolic link, and it is open nowhere else. May
+     * be NULL. */
+    bool (*is_sole_user)(struct env_file *file);
     int (*size)(struct env_file *file, uint64_t *size, struct errmsg *em);
     void (*close)(struct env_file *file);
     int (*rename)(struct env *env, const char *from, const char *to, struct errmsg *em);
@@ -442,6 +445,10 @@ static inline void env_write_behind(struct env_file *f, uint64_t n, uint64_t at)
     if (ENV_OF(f)->ops->write_behind) {
         ENV_OF(f)->ops->write_behind(f, n, at);
     }
+}
+static inline bool env_is_sole_user(struct env_file *f)
+{
+    return ENV_OF(f)->ops->is_sole_user && ENV_OF(f)->ops->is_sole_user(f);
 }
 static inline int env_sync(struct env_file *f, struct errmsg *em)
 {
