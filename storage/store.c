@@ -5,7 +5,7 @@
  * creates a job on the loop and posts it to that thread, where store_run_job does it. The job's
  * done() runs on the loop when the job comes back.
  *
- * Small writes are held back for up to a millisecond and posted together. Otherwise the storage
+ * Small writes are held back for up to two milliseconds and posted together. Otherwise the storage
  * thread, and all readers that it wakes, would run once for each write, and take processor time
  * that the next acknowledgement needs. Acknowledgements to the source do not wait for these writes.
  *
@@ -22,7 +22,7 @@
 #include <string.h>
 
 /* how long, and up to how many bytes, small writes are held back */
-#define HOLD_NS ENV_MS
+#define HOLD_NS (2 * ENV_MS)
 enum { HOLD_BYTES = 64 << 10 };
 
 /* ---- open ---- */
