@@ -415,7 +415,16 @@ static void cluster_has_watch(void *owner, struct cluster_watch *watch)
     }
 }
 
-static const struct cluster_handler cluster_handler = {.leading = cluster_is_leading,
+static void cluster_has_progressed(void *owner)
+{
+    const struct daemon *d = owner;
+    if (d->source && !d->stopping) {
+        source_resume(d->source);
+    }
+}
+
+static const struct cluster_handler cluster_handler = {.progressed = cluster_has_progressed,
+                                                       .leading = cluster_is_leading,
                                                        .applied = cluster_applied,
                                                        .restored = cluster_was_restored,
                                                        .refused = cluster_refused,

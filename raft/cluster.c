@@ -145,6 +145,9 @@ static void cluster_pump(void *owner)
     bool calm = env_now(c->loop) - c->busy_at > CALM_AFTER_MS * ENV_MS;
     core_set_heartbeat(c->core, calm ? CALM_MS : HEARTBEAT_MS);
     cluster_proposals_stored(c);
+    if (c->leading && c->handler->progressed) {
+        c->handler->progressed(c->owner);
+    }
     if (cluster_members_come_first(c)) {
         return; /* a change of members is uncommitted, or waits to be proposed alone */
     }
@@ -635,6 +638,7 @@ void cluster_leave(struct cluster *c)
 #define GETTER(type, name, value) type name(const struct cluster *c) { return value; }
 GETTER(bool, cluster_leading, c->leading)
 GETTER(bool, cluster_transferring, core_is_transferring(c->core))
+GETTER(bool, cluster_is_storing, cluster_proposals_queued(c) || rio_writing(c->rio))
 GETTER(bool, cluster_formed, c->started)
 GETTER(bool, cluster_joining, c->formation.phase == FORMATION_JOINING)
 GETTER(uint64_t, cluster_leaderless_since, c->leaderless_since)

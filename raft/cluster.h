@@ -222,6 +222,9 @@ struct cluster_handler {
     /* The server_id of a source that was released through this node, while the cluster has not
      * stored that; 0: none. May be NULL. */
     uint32_t (*released)(void *owner);
+    /* Called on the leader whenever a write to its log or its binlog files may have finished. May
+     * be NULL. */
+    void (*progressed)(void *owner);
     /* Fills in this node's contact with the source. May be NULL. */
     void (*contact)(void *owner, struct cluster_contact *contact);
     /* Fills in what the watchdog of this node knows. May be NULL. */
@@ -254,6 +257,8 @@ struct cluster_fetch_text {
 struct cluster_fetch_text cluster_describe_fetch(const struct cluster_member_info *member);
 /* How long the current write to the log has taken so far, in ns; 0: nothing is being written. */
 uint64_t cluster_writing(const struct cluster *cluster);
+/* Is a proposed entry not on this node's disk yet? */
+bool cluster_is_storing(const struct cluster *cluster);
 /* How long each write to the log took. */
 const struct latency *cluster_log_writes(const struct cluster *cluster);
 /* Since when no leader is known: wall clock in microseconds; 0: a leader is known. */

@@ -66,6 +66,7 @@ struct store_job {
     /* link in a list of waiting jobs: first store.held, later writer.waiting */
     struct store_job *next;
     enum job_kind kind;
+    uint64_t queued_at;
     uint64_t index;
     uint64_t offset, boundary;
     uint32_t sum; /* JOB_FILE: CRC32C of the file before the new one */
@@ -159,7 +160,8 @@ struct store {
     struct env *loop;
     struct env *env; /* the storage thread */
     uint64_t checkpoint_index;
-    uint64_t pending;
+    uint64_t pending, room; /* the bytes that wait to be written, and those that may */
+    bool was_late;          /* the last write has waited for long */
     bool closing;
     /* Writes that wait for a moment, to be posted to the storage thread together. So that thread
      * wakes up less often. */
@@ -188,6 +190,7 @@ struct store {
     _Atomic uint64_t damaged[DAMAGED_MAX];
     /* number of damage reports that were posted to the loop and have not arrived yet */
     _Atomic unsigned damage_reports;
+    atomic_bool gives_way; /* see store_give_way */
     /* The next members are used on the storage thread only. */
     struct writer writer;
     unsigned next_damaged;

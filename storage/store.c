@@ -25,6 +25,9 @@
 #define HOLD_NS (2 * ENV_MS)
 enum { HOLD_BYTES = 64 << 10 };
 
+/* the bounds of `room`, and the time after which a write is late */
+enum { ROOM_MIN = 4 << 20, ROOM_MAX = 64 << 20, LATE_MS = 400 };
+
 /* ---- open ---- */
 
 static void store_free(struct store *store)
@@ -59,7 +62,7 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
                struct store **out, struct errmsg *em)
 {
     struct checkpoint cp;
-    struct store *store = MEM_NEW(struct store, .loop = loop, .writer.env = loop,
+    struct store *store = MEM_NEW(struct store, .loop = loop, .room = ROOM_MAX, .writer.env = loop,
                                   .writer.data_dir = mem_str(data_dir),
                                   .writer.binlog_dir = mem_printf("%s/binlog", data_dir),
                                   .index_dir = mem_printf("%s/index", data_dir),
@@ -105,7 +108,39 @@ uint64_t store_pending(const struct store *store)
     return store->pending;
 }
 
+bool store_is_full(const struct store *store)
+{
+    return store->pending > store->room;
+}
+
+bool store_is_late(const struct store *store)
+{
+    return store->pending && store->was_late;
+}
+
+void store_give_way(struct store *store, bool gives_way)
+{
+    atomic_store(&store->gives_way, gives_way);
+}
+
+uint64_t store_rest_after(const struct store *store, uint64_t worked)
+{
+    uint64_t rest = atomic_load(&store->gives_way) ? 3 * worked : 0;
+    return rest < ENV_S ? rest : ENV_S;
+}
+
 /* ---- a finished job, on the loop ---- */
+
+/* Adjusts how many bytes may wait to be written. A long queue hides a stall of the disk from
+ * commits. But if the disk is always too slow, it only keeps readers seconds behind. So the room
+ * shrinks while writes are late. It shrinks by half of each write, so that commits never stop. */
+static void store_adjust_room(struct store *store, const struct store_job *write)
+{
+    store->was_late = env_now(store->loop) - write->queued_at > LATE_MS * ENV_MS;
+    uint64_t shrunk = store->room > ROOM_MIN + write->n / 2 ? store->room - write->n / 2 : ROOM_MIN;
+    uint64_t grown = store->room + write->n / 2 < ROOM_MAX ? store->room + write->n / 2 : ROOM_MAX;
+    store->room = store->was_late ? shrunk : grown;
+}
 
 static void store_finish_job(struct store_job *job)
 {
@@ -115,6 +150,7 @@ static void store_finish_job(struct store_job *job)
         store->checkpoint_index = job->index;
     } else if (job->kind == JOB_WRITE) {
         store->pending -= job->n;
+        store_adjust_room(store, job);
     } else if (job->kind == JOB_CLOSE) { /* this was the last job of the storage thread */
         CHECK(store->pending == 0 && atomic_load(&store->queued) == 0 &&
               atomic_load(&store->damage_reports) == 0);
@@ -245,13 +281,14 @@ static void store_do(struct store *store, const struct store_job *content)
     struct store_job *job = mem_dup(content, sizeof *content);
     job->msg.run = store_run_job;
     job->store = store;
+    job->queued_at = env_now(store->loop);
     *(store->held ? store->held_tail : &store->held) = job;
     store->held_tail = &job->next;
     store->held_bytes += job->n;
     if (job->kind != JOB_WRITE || store->held_bytes >= HOLD_BYTES) {
         store_post_held(store);
     } else if (!store->holding) {
-        uint64_t since = env_now(store->loop) - store->posted_at;
+        uint64_t since = job->queued_at - store->posted_at;
         store->holding = true;
         env_timer_start(&store->hold, since < HOLD_NS ? HOLD_NS - since : 0);
     }

@@ -199,6 +199,16 @@ void store_remove_salvaged(struct store *store, const char *path);
 
 /* Bytes given to store_write whose done() has not run yet. Used for back-pressure. */
 uint64_t store_pending(const struct store *store);
+/* Are so many bytes pending that the leader should read no more from the source? */
+bool store_is_full(const struct store *store);
+/* Are the files written more slowly than their bytes arrive? */
+bool store_is_late(const struct store *store);
+
+/* Tells the background work on the files whether to give way to commits. */
+void store_give_way(struct store *store, bool gives_way);
+/* Returns how long background work has to rest after a step that took `worked` ns: three times as
+ * long while it gives way, but at most a second. Any thread may call it. */
+uint64_t store_rest_after(const struct store *store, uint64_t worked);
 
 /* Does all remaining jobs, ends the storage thread, frees the store, then calls closed(arg). All
  * subscribers must have left before. */

@@ -86,6 +86,8 @@ void source_leading(struct source *source, bool leading);
 bool source_is_new(const struct source *source);
 /* While `waits` is set, the binlog is not read, so commits wait: the disks have no room for it. */
 void source_wait_for_room(struct source *source, bool waits);
+/* Proposes and reads what has been waiting for this node's disk, if that is ready now. */
+void source_resume(struct source *source);
 /* While the source answers no statement, each new connection would stay there for good. So only
  * those that are needed for an ACK are opened. */
 void source_note_hung(struct source *source, bool is_hung);

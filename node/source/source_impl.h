@@ -37,9 +37,6 @@ enum {
     SOURCE_RECENT_S = 60,
     SOURCE_RESULT_MAX = 64 << 20,              /* maximum bytes of the answer to a query */
     SOURCE_EVENT_MAX = (1 << 30) + (64 << 20), /* maximum bytes of one event */
-    /* Bytes that wait to be written to the binlog files. Above this, the source's socket is not
-     * read. */
-    SOURCE_STORE_MAX = 64 << 20,
     /* While so many entries are uncommitted, only full ones are proposed; other events wait for the
      * next entry. More than one, so that an entry can travel to the peers while another is written
      * to disk. */
@@ -135,6 +132,7 @@ struct source_batch {
     uint64_t asked_at;  /* when the first event that asked for an ACK was read */
     uint32_t timestamp; /* of the last event, by the source's clock */
     bool complete;      /* a transaction, or an event between transactions, ended in this batch */
+    bool is_busy;       /* the batch before it had several transactions */
 };
 
 /* Early ACKs: right after a dump begins, MySQL may not read its ACKs yet, so they are also sent on
@@ -241,8 +239,7 @@ struct source {
     /* time of the last progress: an entry was applied, or one was proposed while none was in
      * flight */
     uint64_t moved_at;
-    bool paused;   /* the socket is not read */
-    bool draining; /* waits until the storage thread has written everything that it was given */
+    bool paused; /* the socket is not read */
 };
 
 /* source_link.c */

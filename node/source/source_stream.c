@@ -208,6 +208,7 @@ static void batch_propose(struct source *s)
     entry_put_events(&entry, &e, &b->txns, b->bytes.data, b->bytes.len);
     size_t n = b->bytes.len;
     propose_entry(s, &entry, n, b->transactions, b->complete);
+    b->is_busy = b->transactions > 1;
     b->offset += n;
     buf_reset(&b->bytes);
     buf_reset(&b->txns);
@@ -649,31 +650,14 @@ void source_stream_packet(struct source *s, const struct packet *p)
     }
 }
 
-static void pause_or_resume_reading(struct source *s);
-
-static void source_store_drained(void *arg)
-{
-    struct source *s = arg;
-    s->draining = false;
-    if (s->status.phase == SOURCE_STREAMING) {
-        pause_or_resume_reading(s);
-    }
-}
-
 /* Stops reading the socket while too many bytes wait for the log or for the binlog files. (The
  * binlog files may be on a slower disk than the log.) */
 static void pause_or_resume_reading(struct source *s)
 {
-    struct store *store = cluster_store(s->cluster);
-    bool slow = store_pending(store) > SOURCE_STORE_MAX;
     /* A restarted source is protected again only after its last few bytes have been read. */
     bool is_finishing = s->status.catching_up && s->peer.behind <= SOURCE_NEARLY_CAUGHT_UP;
-    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || slow ||
+    bool pause = s->in_flight > SOURCE_IN_FLIGHT_MAX || store_is_full(cluster_store(s->cluster)) ||
                  (s->status.waits_for_room && !is_finishing);
-    if (slow && !s->draining) {
-        s->draining = true;
-        store_drain(store, source_store_drained, s);
-    }
     if (s->link.stream && pause != s->paused) {
         s->paused = pause;
         env_stream_pause(s->link.stream, pause);
@@ -698,6 +682,15 @@ void source_wait_for_room(struct source *s, bool waits)
     }
 }
 
+/* Does the batch wait for more transactions? While the leader writes an entry, its disk takes no
+ * other, so the next one may as well grow. But that takes a head start from the followers, which
+ * is worth more if transactions come one at a time. */
+static bool batch_waits(const struct source *s)
+{
+    return s->flights >= SOURCE_ENTRIES_IN_FLIGHT ||
+           (s->flights && s->batch.is_busy && cluster_is_storing(s->cluster));
+}
+
 void source_stream_flush(struct source *s)
 {
     if (has_caught_up(s) && !s->batch.bytes.len && !s->flights) {
@@ -707,9 +700,16 @@ void source_stream_flush(struct source *s)
         source_next_connection(s);
         return;
     }
-    if (s->status.phase == SOURCE_STREAMING && s->flights < SOURCE_ENTRIES_IN_FLIGHT &&
-        s->batch.complete && s->place != PLACE_NEW_FILE) {
+    if (s->status.phase == SOURCE_STREAMING && s->batch.complete && !batch_waits(s) &&
+        s->place != PLACE_NEW_FILE) {
         batch_propose(s);
     }
     pause_or_resume_reading(s);
+}
+
+void source_resume(struct source *s)
+{
+    if (s->status.phase == SOURCE_STREAMING && (s->paused || s->batch.complete)) {
+        source_stream_flush(s);
+    }
 }

@@ -6,27 +6,27 @@ import time
 from .timing import now, wait_until
 
 MB = 1000000
-CLIENTS, ROW = 4, 500000
+ROW = 500000
 
 
 class Bulk:
     """Commits random rows to a BLACKHOLE table, at `rate` MB/s if the machine can. It needs MySQL."""
 
-    def __init__(self, world, source, rate):
+    def __init__(self, world, source, rate, clients=4):
         source.sql("CREATE DATABASE IF NOT EXISTS ballast; CREATE TABLE ballast.hole (v LONGBLOB) ENGINE=BLACKHOLE; "
                    f"SET GLOBAL binlog_cache_size = {4 * ROW}")
         self.source, self.rate, self.commits, self.stopped = source, rate * MB, [], threading.Event()
-        self.clients = [world.background(self.write) for _ in range(CLIENTS)]
+        self.clients = [world.background(self.write, clients) for _ in range(clients)]
         world.cleanup.callback(self.stopped.set)
 
-    def write(self):
+    def write(self, clients):
         with self.source.connect() as session:
             session.sql(f"SET @v = UNHEX('{os.urandom(ROW).hex()}')")
             due = now()
             while not self.stopped.is_set():
                 session.sql("INSERT INTO ballast.hole VALUES (@v)")
                 self.commits.append(now())
-                due = max(due + CLIENTS * ROW / self.rate, now() - 0.5)
+                due = max(due + clients * ROW / self.rate, now() - 0.5)
                 time.sleep(max(0, due - now()))
 
     def megabytes(self, since=0):

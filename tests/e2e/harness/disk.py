@@ -48,6 +48,9 @@ class SickDisk:
     def hang_binlog(self):
         self.set(-3, "hangs for the binlog files, but not for the log")
 
+    def narrow_binlog(self):
+        self.set(-4, "writes 20 MB/s to the binlog files, and is fast for the log")
+
     def heal(self):
         self.set(0, "is healthy")
 

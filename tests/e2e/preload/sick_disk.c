@@ -3,7 +3,8 @@
  * The file $SICK_DISK begins with a 32-bit number, which a test may change at any time. Each
  * synchronous write and each sync takes that many milliseconds longer. While the number is
  * -1, no write and no sync returns. While it is -2, writes to binlog files fail with ENOSPC. While
- * it is -3, a node's writes to them do not return. A second number counts the delayed calls.
+ * it is -3, a node's writes to them do not return. While it is -4, they are limited to 20 MB/s. A
+ * second number counts the delayed calls.
  *
  * Asynchronous I/O is not delayed. With their default flush methods, MySQL and MariaDB follow it
  * with a sync, which is delayed. */
@@ -18,7 +19,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { HANGS = -1, BINLOG_IS_FULL = -2, BINLOG_HANGS = -3 };
+enum { HANGS = -1, BINLOG_IS_FULL = -2, BINLOG_HANGS = -3, BINLOG_IS_NARROW = -4 };
 
 static const volatile int32_t *delay_ms = &(int32_t){0}; /* other constructors may run first */
 static _Atomic int32_t *delayed_calls;
@@ -66,6 +67,9 @@ ssize_t pwrite(int fd, const void *data, size_t n, off_t at)
 {
     while (*delay_ms == BINLOG_HANGS && is_binlog(fd)) {
         usleep(5000);
+    }
+    if (*delay_ms == BINLOG_IS_NARROW && is_binlog(fd)) {
+        usleep((useconds_t)(n / 20));
     }
     wait_for_disk(*delay_ms && writes_through(fd));
     return syscall(SYS_pwrite64, fd, data, n, at);
