@@ -335,8 +335,9 @@ enum { CLUSTER_POLL_S = 2 };
 uint64_t cluster_poll(struct cluster *cluster, void (*done)(void *arg), void *arg);
 
 /* Calls done(arg, 0) when everything that was committed before this call is applied here and is in
- * the binlog files. The status is E_TIMEOUT after a second, and E_CANCELED when the cluster closes.
- * done is never called inside the call. */
+ * the binlog files. After a second the status is E_TIMEOUT if no majority has answered, and E_BUSY
+ * if this node is still behind. It is E_CANCELED when the cluster closes. done is never called
+ * inside the call. */
 void cluster_read(struct cluster *cluster, void (*done)(void *arg, int status), void *arg);
 
 /* Bytes of all entries applied since the start of the process. `stored`: as they are in the log,

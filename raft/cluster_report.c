@@ -510,7 +510,7 @@ void cluster_read_look(struct cluster *c)
             r->draining = true;
             store_drain(c->store, read_on_files_written, r);
         } else if (now >= r->until) {
-            waiter_finish(&c->reports->reads, r, E_TIMEOUT);
+            waiter_finish(&c->reports->reads, r, r->index ? E_BUSY : E_TIMEOUT);
         }
     }
     if (c->reports->reads.first) {

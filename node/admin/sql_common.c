@@ -73,8 +73,9 @@ bool sql_majority_confirms(struct sql_call *call)
 {
     sql_wants_current(call);
     if (call->request->current < 0) {
-        sql_fail(call, ERROR_no_majority,
-                 "no majority of the cluster answers, so the source may have changed");
+        sql_fail(call, ERROR_no_majority, "%s, so the source may have changed",
+                 call->request->current == E_BUSY ? "this node has not caught up with the cluster"
+                                                  : "no majority of the cluster answers");
     }
     return call->request->current > 0;
 }

@@ -380,9 +380,10 @@ static bool reply_must_wait(struct sql_call *call)
     struct sql_request *request = call->request;
     if (!request->wants_current || request->current || call->failed) {
         if (request->current < 0) {
-            reply_note(
-                &request->reply, "Warning", ERROR_no_majority,
-                "no majority of the cluster answered in time: the newest transactions may be missing from this result");
+            reply_note(&request->reply, "Warning", ERROR_no_majority,
+                       "%s: the newest transactions may be missing from this result",
+                       request->current == E_BUSY ? "this node has not caught up with the cluster"
+                                                  : "no majority of the cluster answered in time");
         }
         return false;
     }

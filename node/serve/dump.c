@@ -484,7 +484,10 @@ void dump_current(struct dump *d, int status)
     /* Send no error packet: it would make the client conclude that the requested position does
      * not exist. */
     if (status) {
-        (void)err_set(&em, status, "timed out: this node cannot reach a majority of the cluster");
+        (void)err_set(&em, status,
+                      status == E_BUSY
+                          ? "timed out: this node has not caught up with the cluster"
+                          : "timed out: this node cannot reach a majority of the cluster");
         dump_drop(d, status, &em);
     } else {
         dump_enter(d, DUMP_OPENING);
