@@ -45,6 +45,7 @@ struct verify_report {
 };
 
 struct verify {
+    const struct store *store;
     struct env *loop, *env;
     const struct verify_handler *handler;
     void *owner;
@@ -265,13 +266,14 @@ static void verify_end(struct verify *v)
     file_check_end(&v->check);
 }
 
-static void verify_schedule_step(struct verify *v)
+static void verify_schedule_step(struct verify *v, uint64_t step_began)
 {
     uint64_t bytes = v->bytes_before + (v->check.scan ? scan_at(v->check.scan) : 0);
     uint64_t due = v->rate ? (uint64_t)((double)bytes / (double)v->rate * (double)ENV_S) : 0;
-    uint64_t spent = v->rate ? env_now(v->env) - v->began : 0;
-    if (due > spent + ENV_MS) {
-        env_timer_start(&v->pause, due - spent);
+    uint64_t now = env_now(v->env), spent = now - v->began;
+    uint64_t pause = (due > spent ? due - spent : 0) + store_rest_after(v->store, now - step_began);
+    if (pause > ENV_MS) {
+        env_timer_start(&v->pause, pause);
     } else {
         env_post(v->env, &v->step_msg);
     }
@@ -282,6 +284,7 @@ static void verify_step(struct verify *v)
     struct file_check *c = &v->check;
     struct verify_report *r = MEM_NEW(struct verify_report, .msg.run = verify_reported,
                                       .verify = v);
+    uint64_t began = env_now(v->env);
     int rv = 0;
     if (v->at == v->n) {
         r->last = true;
@@ -308,13 +311,13 @@ static void verify_step(struct verify *v)
         file_check_end(c);
     }
     verify_report_post(v, r);
-    verify_schedule_step(v);
+    verify_schedule_step(v, began);
 }
 
 static void verify_run_step(struct env_msg *msg)
 {
     struct verify *v = CONTAINER_OF(msg, struct verify, step_msg);
-    if (!v->began && v->rate) {
+    if (!v->began) {
         v->began = env_now(v->env);
         env_timer_open(v->env, &v->pause, v->pause.fired);
     }
@@ -342,12 +345,12 @@ int verify_begin(struct env *loop, struct store *store, const struct verify_file
                  uint64_t rate, bool rebuild, const struct verify_handler *handler, void *owner,
                  struct verify **out, struct errmsg *em)
 {
-    struct verify *v = MEM_NEW(struct verify, .loop = loop, .handler = handler, .owner = owner,
-                               .rate = rate, .binlog_dir = mem_str(store->writer.binlog_dir),
-                               .index_dir = mem_str(store->index_dir), .options = store->options,
-                               .files = mem_array(n + 1, sizeof *files),
-                               .step_msg.run = verify_run_step, .stop_msg.run = verify_stop_thread,
-                               .pause.fired = verify_pause_over);
+    struct verify *v =
+        MEM_NEW(struct verify, .loop = loop, .store = store, .handler = handler, .owner = owner,
+                .rate = rate, .binlog_dir = mem_str(store->writer.binlog_dir),
+                .index_dir = mem_str(store->index_dir), .options = store->options,
+                .files = mem_array(n + 1, sizeof *files), .step_msg.run = verify_run_step,
+                .stop_msg.run = verify_stop_thread, .pause.fired = verify_pause_over);
     *out = NULL;
     for (; v->n < n; v->n++) {
         v->files[v->n] = files[v->n];
@@ -359,6 +362,7 @@ int verify_begin(struct env *loop, struct store *store, const struct verify_file
         verify_free(v);
         return err_set(em, rv, "cannot start a thread: %s", err_text(rv));
     }
+    env_background(v->env);
     v->check = (struct file_check){.env = v->env, .index_dir = v->index_dir, .rebuild = rebuild};
     env_post(v->env, &v->step_msg);
     *out = v;

@@ -21,6 +21,7 @@
 #include "node/serve/relay.h"
 #include "protocol/base/check.h"
 #include "protocol/wire/result.h"
+#include "storage/filelist.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -47,7 +48,7 @@ static size_t queue_room(const struct dump *d)
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
     size_t used = env_stream_pending(d->session->stream) + d->put;
-    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) ||
+    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) || d->rests_until ||
                   (d->session->relay && relay_holds_back_dump(d->session->relay));
     return used + DUMP_EVENT < each && !pauses ? each - used : 0;
 }
@@ -226,6 +227,29 @@ static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
     return rv;
 }
 
+static bool reads_old_file(const struct dump *d)
+{
+    const struct filelist *files = d->session->worker->sub.catalog->files;
+    size_t at;
+    return filelist_find(files, d->at_era, d->at_file, &at) && at + 1 < filelist_count(files);
+}
+
+/* Lets a dump that reads an old file rest after its work, if commits need the machine. The dumps
+ * of a worker rest one after the other, so that many of them take no more time than one. */
+static void dump_give_way(struct dump *d, uint64_t began)
+{
+    struct worker *w = d->session->worker;
+    uint64_t now = env_now(w->env), rest = store_rest_after(w->store, now - began);
+    if (rest && !d->rests_until && reads_old_file(d)) {
+        w->rests_until = (w->rests_until > began ? w->rests_until : began) + (now - began) + rest;
+        /* A timer cannot wait for less, so shorter rests add up. */
+        d->rests_until = w->rests_until > now + ENV_MS ? w->rests_until : 0;
+    }
+    if (d->rests_until) {
+        env_timer_start(&d->pause, d->rests_until > now ? d->rests_until - now : 0);
+    }
+}
+
 static void dump_send_events(struct dump *d)
 {
     struct errmsg em = {""};
@@ -238,6 +262,8 @@ static void dump_send_events(struct dump *d)
     int rv = 1;
     size_t max;
     bool waits = false;
+    uint64_t began = env_now(d->session->env);
+    d->rests_until = d->rests_until > began ? d->rests_until : 0;
     while (!dump_is_over(d) && rv != 0 && (max = queue_room(d)) > 0) {
         rv = send_next_event(d, max, &em);
         if (rv == READER_ERA_END) {
@@ -277,6 +303,9 @@ static void dump_send_events(struct dump *d)
     dump_flush(d);
     if (d->filter && !dump_is_over(d)) {
         dump_filter_count_memory(d);
+    }
+    if (rv && !dump_is_over(d)) {
+        dump_give_way(d, began);
     }
     struct worker *w = d->session->worker;
     if (d->moved && !dump_is_over(d) && !w->reporting_soon && !w->closing) {

@@ -60,6 +60,7 @@ struct worker {
     struct session *sessions[WORKER_BUCKETS];
     size_t n_sessions;
     LIST_HEAD(, dump) dumps;
+    uint64_t rests_until; /* when the last of the dumps that give way to commits may continue */
     /* Started when a dump has moved. When it fires, it tells the loop the positions of the dumps,
      * and frees buffers that they do not need now. */
     struct env_timer reporting;

@@ -73,7 +73,8 @@ static void scrub_read_soon(void *arg)
 {
     struct scrub *s = arg;
     uint64_t now = env_now(s->cluster->loop), due = s->read_at + s->piece_us * (ENV_MS / 1000);
-    s->read_at = due > now ? due : now;
+    uint64_t rested = now + store_rest_after(s->cluster->store, now - s->read_at);
+    s->read_at = due > rested ? due : rested;
     env_timer_start(&s->pause, s->read_at - now + 1);
 }
 
