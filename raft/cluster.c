@@ -456,6 +456,7 @@ static int cluster_open_net(struct cluster *c, const struct cluster_options *o, 
     c->leaderless_since = env_wall(c->loop);
     cluster_election_open(c);
     cluster_cost_open(c);
+    cluster_load_open(c);
     cluster_succession_open(c);
     flow_open(c);
     cluster_ask_open(c);
@@ -522,7 +523,7 @@ static void cluster_on_core_closed(void *owner)
     void *parts[] = {c->proposals, c->snapshots,  c->reports, c->questions,
                      c->election,  c->installing, c->members, c->admission,
                      c->joining,   c->net,        c->costs,   c->succession,
-                     c->scrub,     c->refetch,    c->flow};
+                     c->scrub,     c->refetch,    c->flow,    c->load};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         mem_free(parts[i]);
     }

@@ -84,6 +84,7 @@ struct cluster_speed {
     /* When the report was made, the source had last answered `silent_ms` before. It had then been
      * answering for `heard_ms` without a break. */
     uint64_t silent_ms, heard_ms;
+    uint8_t saturation; /* enum saturation */
 };
 
 /* What a member's watchdog knows (node/failover/watchdog.c). */
@@ -259,6 +260,7 @@ struct cluster_fetch_text cluster_describe_fetch(const struct cluster_member_inf
 uint64_t cluster_writing(const struct cluster *cluster);
 /* Is a proposed entry not on this node's disk yet? */
 bool cluster_is_storing(const struct cluster *cluster);
+enum saturation cluster_saturation(const struct cluster *cluster); /* of this node */
 /* How long each write to the log took. */
 const struct latency *cluster_log_writes(const struct cluster *cluster);
 /* Since when no leader is known: wall clock in microseconds; 0: a leader is known. */

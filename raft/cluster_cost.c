@@ -105,6 +105,7 @@ void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
     bool hears = contact.heard_at && now - contact.heard_at < FRESH_S * ENV_S;
     *speed = (struct cluster_speed){
         .disk_us = (rio_write_time(c->rio) + NS_PER_US - 1) / NS_PER_US,
+        .saturation = (uint8_t)cluster_saturation(c),
         .stalled_ms = cluster_stalled_ns(c) / ENV_MS,
         .source_us = hears ? (contact.round_trip + NS_PER_US - 1) / NS_PER_US : 0,
         .silent_ms = contact.heard_at ? (now - contact.heard_at) / ENV_MS : UINT32_MAX,

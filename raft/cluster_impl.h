@@ -63,6 +63,7 @@ struct cluster {
     struct admission *admission;   /* members/admit.c */
     struct joining *joining;       /* members/joining.c */
     struct costs *costs;           /* cluster_cost.c */
+    struct load *load;
     struct succession *succession; /* cluster_succession.c */
     struct scrub *scrub;           /* repair/scrub.c */
     struct refetch *refetch;       /* repair/refetch.c */
@@ -353,6 +354,10 @@ uint64_t cluster_best_successor(const struct cluster *c);
 uint64_t cluster_behind_for(const struct cluster *c, uint64_t id);
 /* See only_link_for in struct cluster_member_info. */
 uint64_t cluster_only_link_for(const struct cluster *c);
+
+/* cluster_load.c: what is saturated */
+void cluster_load_open(struct cluster *c);
+void cluster_load_look(struct cluster *c);
 
 /* flow.c: entries on their way to the other members */
 void flow_open(struct cluster *c);

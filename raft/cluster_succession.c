@@ -494,6 +494,7 @@ static void succession_look(struct env_timer *timer)
         n->stopped_at = now;
     }
     cluster_cost_look(c);
+    cluster_load_look(c);
     cluster_own_speed(c, &own);
     cluster_election_set_timeout(c, &own);
     if (core_leads(c->core)) {

@@ -24,7 +24,8 @@ enum {
     READY_CONNECTIONS = 3,
     TEND_INTERVAL_MS = 500, /* at each interval a connection is queried, and a missing one opened */
     ANSWER_S = 3,           /* time limit of the short query */
-    BREAK_MS = 900          /* a longer time between two answers is a break in the contact */
+    QUEUE_BYTES = 256 << 10, /* an answer that arrives behind this much binlog measures a queue */
+    BREAK_MS = 900           /* a longer time between two answers is a break in the contact */
 };
 
 struct ready_connection {
@@ -33,6 +34,7 @@ struct ready_connection {
     size_t candidate;      /* number of its address in settings.host */
     bool usable;           /* it reached the server that the cluster follows */
     uint64_t asked;        /* when the last query was sent */
+    uint64_t log_bytes;    /* how much binlog this node had received by then */
 };
 
 struct source_ready {
@@ -67,14 +69,20 @@ static void ready_connection_failed(void *owner, uint16_t code, const char *why)
 
 static void open_missing_connection(struct source_ready *r);
 
-static void note_answer(struct source_ready *r, uint64_t asked)
+/* Time in a queue is not distance. If it counted, an overloaded leader would always look farther
+ * from the source than its followers, and each leader in turn would hand over. */
+static void note_answer(struct source_ready *r, const struct ready_connection *c)
 {
-    uint64_t now = env_now(r->loop);
+    uint64_t now = env_now(r->loop), took = now - c->asked;
+    bool has_queued = cluster_saturation(r->cluster) ||
+                      cluster_log_bytes(r->cluster).raw - c->log_bytes > QUEUE_BYTES;
     if (!r->heard_at || now - r->heard_at > BREAK_MS * ENV_MS) {
         r->heard_since = now;
     }
     r->heard_at = now;
-    recent_add(&r->round_trips, now - asked);
+    if (!has_queued || !r->round_trips.count || took < recent_least(&r->round_trips)) {
+        recent_add(&r->round_trips, took);
+    }
 }
 
 /* Keeps the connection only if it leads to the server that the cluster follows. No other server is
@@ -91,7 +99,7 @@ static void ready_query_answered(void *owner, int status, const struct result *r
         close_ready_connection(c);
         return;
     }
-    note_answer(c->pool, c->asked);
+    note_answer(c->pool, c);
     /* Open the next connection at once: the leader may fail, and logins may become impossible,
      * before the timer fires again. */
     open_missing_connection(c->pool);
@@ -101,6 +109,7 @@ static void send_ready_query(void *owner)
 {
     struct ready_connection *c = owner;
     c->asked = env_now(c->pool->loop);
+    c->log_bytes = cluster_log_bytes(c->pool->cluster).raw;
     client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ready_query_answered);
 }
 

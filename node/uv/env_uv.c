@@ -148,6 +148,7 @@ static const struct env_ops env_uv_ops = {
     .log = log_line,
     .fatal = fatal_line,
     .longest_turn = loop_longest_turn,
+    .usage = loop_usage,
     .spawn = loop_spawn,
     .join = loop_join,
     .post = loop_post,

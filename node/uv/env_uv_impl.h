@@ -101,6 +101,7 @@ void loop_later_cancel(struct loop *l, struct loop_later *later);
 uint64_t loop_step(struct loop *l);
 void loop_stepped(struct loop *l, uint64_t began, const char *what, const char *whose);
 uint64_t loop_longest_turn(struct env *env);
+bool loop_usage(struct env *env, struct env_usage *usage);
 
 /* env_uv_thread.c */
 int loop_spawn(struct env *env, const char *name, struct env **child);

@@ -24,6 +24,7 @@
 #include "protocol/base/mem.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -107,6 +108,18 @@ uint64_t loop_longest_turn(struct env *env)
     loop_check(loop_of(env));
     begin_minute(t, uv_hrtime());
     return t->longest[0] > t->longest[1] ? t->longest[0] : t->longest[1];
+}
+
+bool loop_usage(struct env *env, struct env_usage *usage)
+{
+    loop_check(loop_of(env));
+    FILE *file = fopen("/proc/thread-self/schedstat", "re");
+    if (!file) {
+        return false;
+    }
+    int n = fscanf(file, "%" SCNu64 " %" SCNu64, &usage->running, &usage->waiting);
+    fclose(file);
+    return n == 2;
 }
 
 /* ---- posts ---- */

@@ -62,7 +62,7 @@
 /* C(a, name, type) is a column that every answer has. The type is an enum table_type.
  *
  * O(a, name, type) is a column that may be absent, because it is sent only if the statement asks
- * for it. */
+ * for it, or because nodes of version 0.4 do not have it. */
 #define SESSION_COLUMNS(C, a) \
     C(a, Node, NUMBER) C(a, Server_id, LONG) C(a, Address, TEXT) C(a, Account, TEXT) \
     C(a, State, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Unsent_bytes, NUMBER) \
@@ -160,7 +160,7 @@
     C(a, Applied, NUMBER) C(a, Self, TEXT) C(a, Lag, NUMBER) C(a, Seen, DOUBLE) \
     C(a, Disk_ms, DOUBLE) C(a, Commit_ms, DOUBLE) C(a, Note, TEXT) C(a, Goal, TEXT) \
     C(a, Site, TEXT) C(a, Client_address, TEXT) C(a, Missing_bytes, NUMBER) \
-    C(a, Seconds_left, NUMBER)
+    C(a, Seconds_left, NUMBER) O(a, Saturated, TEXT)
 #define COLUMNS_OF_METRIC(C, O, a) \
     C(a, Metric, TEXT) C(a, Type, TEXT) C(a, Help, TEXT) C(a, Sample, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_NEW_BACKUP(C, O, a) \

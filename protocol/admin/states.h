@@ -167,11 +167,22 @@ enum drain_state {
     DRAIN_STATES
 };
 
+/* The resource of a member for which commits queue. The column Saturated of SHOW CLUSTER MEMBERS.
+ */
+enum saturation {
+    SATURATED_NOTHING,
+    SATURATED_PROCESSOR,
+    SATURATED_DISK,
+    SATURATED_NETWORK, /* the leader's links to a majority */
+    SATURATIONS
+};
+
 /* Can clients write? The variable Holdfast_writes. */
 enum writes_state { WRITES_UNKNOWN, WRITES_YES, WRITES_SLOW, WRITES_DOWN, WRITES_STATES };
 
 extern const char *const WRITES_STATE_NAMES[WRITES_STATES];
 extern const char *const DRAIN_STATE_NAMES[DRAIN_STATES];
+extern const char *const SATURATION_NAMES[SATURATIONS];
 extern const char *const SOURCE_CHANGE_KIND_NAMES[SOURCE_CHANGE_KINDS];
 extern const char *const SOURCE_CHANGE_STEP_NAMES[SOURCE_CHANGE_STEPS];
 extern const char *const SOURCE_PHASE_NAMES[SOURCE_PHASES];

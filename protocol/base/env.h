@@ -122,6 +122,11 @@ enum { ENV_BLOCK = 4096 /* bytes */ };
 
 enum env_level { ENV_ERROR, ENV_WARN, ENV_INFO, ENV_DEBUG };
 
+/* The times for which a thread has run on a processor, and has waited for one, in ns. */
+struct env_usage {
+    uint64_t running, waiting;
+};
+
 struct env_ops {
     uint64_t (*now)(struct env *env);  /* monotonic, nanoseconds */
     uint64_t (*wall)(struct env *env); /* microseconds since 1970 */
@@ -133,6 +138,8 @@ struct env_ops {
 
     /* the longest recent time, in ns, in which the env did not check its sockets; may be NULL */
     uint64_t (*longest_turn)(struct env *env);
+    /* Fills in the usage of the env's thread. False: it is unknown. May be NULL. */
+    bool (*usage)(struct env *env, struct env_usage *usage);
 
     /* Starts a new env, in production with its own thread. The calling env is its parent. */
     int (*spawn)(struct env *env, const char *name, struct env **child);
@@ -278,6 +285,10 @@ static inline void env_join(struct env *child)
 static inline uint64_t env_longest_turn(struct env *env)
 {
     return env->ops->longest_turn ? env->ops->longest_turn(env) : 0;
+}
+static inline bool env_usage(struct env *env, struct env_usage *usage)
+{
+    return env->ops->usage && env->ops->usage(env, usage);
 }
 static inline void env_post_from(struct env *to, struct env_msg *msg, const char *from)
 {

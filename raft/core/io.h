@@ -133,6 +133,9 @@ uint64_t rio_handed_term(const struct rio *rio);
 uint64_t rio_write_time(const struct rio *rio);
 /* How long the current write has taken so far, in ns; 0: nothing is being written. */
 uint64_t rio_write_age(const struct rio *rio);
+/* The total time of all large writes to the log, in ns. A disk that is always busy with small ones
+ * is not saturated, because it would take more with each write. */
+uint64_t rio_backlog_time(const struct rio *rio);
 const struct latency *rio_writes(const struct rio *rio); /* how long each write to the log took */
 /* when a leader was last heard, in ns of the loop's clock; 0: never */
 uint64_t rio_heard(const struct rio *rio);

@@ -55,6 +55,7 @@ struct disk_speed {
     struct recent samples;
     uint64_t took, writes; /* sums since the last sample */
     uint64_t sampled_at, written_at;
+    uint64_t backlog_time; /* see rio_backlog_time */
 };
 
 struct put { /* the snapshot that is being stored; there is only one at a time */

@@ -22,6 +22,7 @@ void rio_count_writes(struct rio *rio, uint64_t took, uint64_t writes)
     s->written_at = env_now(rio->loop);
     s->took += took;
     s->writes += writes;
+    s->backlog_time += writes > 1 ? took : 0;
     if (s->writes && s->written_at - s->sampled_at >= SAMPLE_MS * ENV_MS) {
         recent_add(&s->samples, s->took / s->writes);
         s->sampled_at = s->written_at;
@@ -76,6 +77,11 @@ void rio_probe_if_idle(struct rio *rio)
 uint64_t rio_write_time(const struct rio *rio)
 {
     return recent_median(&rio->speed.samples);
+}
+
+uint64_t rio_backlog_time(const struct rio *rio)
+{
+    return rio->speed.backlog_time;
 }
 
 uint64_t rio_write_age(const struct rio *rio)

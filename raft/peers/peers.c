@@ -73,6 +73,7 @@ struct peer {
     char trouble[ERRMSG_MAX];
     uint64_t logged_at;
     struct recent round_trips;
+    uint64_t queue_time; /* see peers_queue_time */
 };
 
 struct peers {
@@ -312,7 +313,9 @@ static void conn_on_alive(struct conn *c)
 static void conn_note_round_trip(struct conn *c)
 {
     uint64_t took = env_now(c->peers->loop) - c->timed_at;
-    if (!c->was_busy || took < recent_least(&c->peer->round_trips)) {
+    uint64_t least = recent_least(&c->peer->round_trips);
+    c->peer->queue_time = c->was_busy && took > least ? took - least : 0;
+    if (!c->was_busy || took < least) {
         recent_add(&c->peer->round_trips, took);
     }
 }
@@ -850,6 +853,12 @@ uint64_t peers_round_trip(const struct peers *p, uint64_t id)
 {
     const struct peer *peer = peers_find(p, id);
     return peer ? recent_least(&peer->round_trips) : 0;
+}
+
+uint64_t peers_queue_time(const struct peers *p, uint64_t id)
+{
+    const struct peer *peer = peers_find(p, id);
+    return peer ? peer->queue_time : 0;
 }
 
 const char *peers_trouble(const struct peers *p, uint64_t id)

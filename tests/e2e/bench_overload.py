@@ -42,8 +42,11 @@ def sustained_rate(receivers):
     return int(result["commits"] / result["seconds"])
 
 
-def problems_of(node):
-    return {problem["kind"] for problem in node.status()["problems"]}
+def findings_of(node):
+    """The problems that status shows, and the resources that it calls saturated."""
+    status = node.status()
+    return {problem["kind"] for problem in status["problems"]} | {
+        f"{member['saturated']} of a {member['state']}" for member in status["members"] if member.get("saturated")}
 
 
 @flavours(soak=MYSQL_9_7)
@@ -52,12 +55,12 @@ def test_an_overload(world):
     receivers = Receivers(world, record_sample(world, 12), built("holdfastd"))
     cluster, source, work = receivers.cluster, receivers.source, BackgroundWork(world, receivers)
     rate, leader, results = sustained_rate(receivers), cluster.leader(), Results()
-    term, problems = leader.variables()["term"], collections.Counter()
+    term, findings = leader.variables()["term"], collections.Counter()
     processors, began, steps = ProcessorTime(), now(), int(12 * MINUTES)
     source.begin(60 * MINUTES, clients=CLIENTS, rate=rate * 3 // 2)
     for step in range(1, steps):
         time.sleep(max(began + 5 * step - now(), 0))
-        problems.update(problems_of(cluster.nodes[step % 3]))
+        findings.update(findings_of(cluster.nodes[step % 3]))
         memory = {f"memory of {node}": footprint.own_memory(node.process.pid) / 1e6 for node in cluster}
         for what, megabytes in {**memory, **work.lags()}.items():
             results.add(f"quarter {4 * step // steps + 1}", what, megabytes)
@@ -66,10 +69,34 @@ def test_an_overload(world):
     print(f"{result['commits'] / result['seconds']:,.0f} of {rate * 3 // 2:,} transactions/s, "
           f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time.",
           "ACKs in ms:", {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")},
-          f"Problems in {steps - 1} samples:", dict(problems))
+          f"Status in {steps - 1} samples:", dict(findings))
     work.uploads.wait_caught_up(600)
     assert leader.variables()["term"] == term, "the leader has changed"
     assert result["slowest"] <= max(10 * result["p50"], 500_000)
     for node in cluster:
         what = f"memory of {node}"
         assert results.median("quarter 4", what) < 1.1 * results.median("quarter 2", what) + 20, f"{what} grows"
+
+
+@flavours(soak=MYSQL_9_7)
+def test_the_cost_of_background_work(world):
+    """The load is half of what the machine sustains. Each run is long enough for two purges."""
+    sample, results = record_sample(world, 12), Results()
+    rivals, works = {}, {}
+    for build, program in builds().items():
+        rivals[build] = Receivers(world, sample, program)
+        works[build] = BackgroundWork(world, rivals[build])
+        rivals[f"{build}, without"] = Receivers(world, sample, program)
+        rivals[f"{build}, without"].cluster.holdfast("setting", "set", "max_binlog_total_size=0")
+        rivals[f"{build}, without"].cluster.holdfast("setting", "set", "scrub_interval=0")
+    rate = sustained_rate(rivals["this build"]) // 2
+    for name in turns(rivals):
+        for work in works.values():
+            work.uploads.wait_caught_up(600)
+        os.sync()
+        result = rivals[name].source.run(20, clients=CLIENTS, rate=rate)
+        for what in ("p50", "p99", "p99.9"):
+            results.add(name, f"{what}, µs", result[what])
+    print(f"{rate:,} transactions/s")
+    results.print()
+    results.print_ratios("this build")

@@ -65,6 +65,7 @@ static void put_member(struct table *table, const struct control *control,
     table_number_if(
         table, fetches && m->fetch_seconds_left && m->fetch_seconds_left != CLUSTER_FETCH_NEVER,
         m->fetch_seconds_left);
+    table_text(table, m->up ? SATURATION_NAMES[m->speed.saturation] : NULL);
 }
 
 void sql_show_members(struct sql_call *call)

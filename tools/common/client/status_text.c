@@ -226,11 +226,25 @@ static void describe_source(const struct report *r, size_t row, struct table_lin
                                 : "unknown");
 }
 
+/* "": the member has reported no saturated resource. */
+static const char *saturation_of(const struct result *members, const char *id)
+{
+    const char *resource = NULL;
+    for (size_t i = 0; i < members->nrows && !resource; i++) {
+        if (!strcmp(rows_text(members, i, MEMBER_Id), id)) {
+            resource = rows_optional(members, i, MEMBER_Saturated);
+        }
+    }
+    return resource ? resource : "";
+}
+
 static void describe_node(const struct report *r, size_t row, struct table_line *line)
 {
     bool votes = !strcmp(ITEM(TOPOLOGY_Role), "voter");
     SET(ROLE, "node %s", ITEM(TOPOLOGY_Id));
-    SET(STATE, "%s%s%s", ITEM(TOPOLOGY_State), votes ? "" : ", ", votes ? "" : ITEM(TOPOLOGY_Role));
+    const char *saturated = saturation_of(&r->members.rows, ITEM(TOPOLOGY_Id));
+    SET(STATE, "%s%s%s%s%s", ITEM(TOPOLOGY_State), votes ? "" : ", ",
+        votes ? "" : ITEM(TOPOLOGY_Role), saturated[0] ? ", saturated " : "", saturated);
     if (!ITEM(TOPOLOGY_Address)[0]) { /* the node does not listen for replicas, or has never
                                          answered */
         SET(ADDRESS, "%s", look_up(&r->members, MEMBER_Id, ITEM(TOPOLOGY_Id), MEMBER_Address));

@@ -26,7 +26,7 @@ static void a_new_node_shows_itself(void)
 {
     static const char *const steps[][2] = {
         {"SHOW CLUSTER MEMBERS",
-         "Id,Address,Role,State,Version,Applied,Self,Lag,Seen,Disk_ms,Commit_ms,Note,Goal,Site,Client_address,Missing_bytes,Seconds_left|1,a:1,voter,leader,"},
+         "Id,Address,Role,State,Version,Applied,Self,Lag,Seen,Disk_ms,Commit_ms,Note,Goal,Site,Client_address,Missing_bytes,Seconds_left,Saturated|1,a:1,voter,leader,"},
         {"SHOW REPLICA STATUS",
          "Replica_IO_State,Source_Host,Source_User,Source_Port,Connect_Retry,"},
         {"SHOW SLAVE STATUS", "Slave_IO_State,Master_Host,Master_User,Master_Port,Connect_Retry,"},

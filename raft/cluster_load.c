@@ -1,0 +1,95 @@
+/* cluster_load.c: measures whether a resource of this node is saturated, so that commits queue for
+ * it. Each member tells the others in its report.
+ *
+ * Saturation is no fault: clients wait for their commits, so the source slows down to the rate that
+ * the cluster sustains. It has three effects. Status names the resource. Background work gives way
+ * (store_give_way). And a longer round trip to the source does not count as distance
+ * (node/source/source_ready.c), because another leader would get the same load. */
+#include "raft/cluster_impl.h"
+
+#include "protocol/base/mem.h"
+
+enum {
+    SAMPLE_MS = 1000,
+    LINGER_S = 3,      /* a resource counts as saturated for this long after the last such sample */
+    BUSY_PERCENT = 75, /* of a sample's time, for the event loop and for the disk */
+    WAITING_PERCENT = 25, /* of a sample's time in which the event loop waits for a processor */
+    QUEUE_MS = 25         /* a message waits this long on a saturated link */
+};
+
+/* The times are sums since the start of the process, in ns. */
+struct load_sample {
+    uint64_t at;
+    struct env_usage loop;
+    uint64_t writing;
+};
+
+struct load {
+    struct load_sample last;
+    enum saturation saturation;
+    uint64_t saturated_at;
+};
+
+/* A member whose processor is saturated answers late on any link. */
+static bool links_are_saturated(const struct cluster *c)
+{
+    struct formation_member m;
+    size_t free_links = 0, full_links = 0;
+    for (size_t i = 0; c->leading && cluster_member_at(c, i, &m); i++) {
+        const struct cluster_speed *speed = cluster_speed_of(c, m.id);
+        if (m.role == RAFT_VOTER && speed) {
+            bool is_full = peers_queue_time(c->peers, m.id) >= QUEUE_MS * ENV_MS &&
+                           speed->saturation != SATURATED_PROCESSOR;
+            full_links += is_full;
+            free_links += !is_full;
+        }
+    }
+    return full_links && free_links < cluster_voters(c) / 2;
+}
+
+/* The processor comes first, because waiting for it also lengthens the other times. */
+static enum saturation load_judge(const struct cluster *c, const struct load_sample *from,
+                                  const struct load_sample *to)
+{
+    uint64_t percent = (to->at - from->at) / 100;
+    uint64_t running = to->loop.running - from->loop.running;
+    uint64_t waiting = to->loop.waiting - from->loop.waiting;
+    if (running + waiting >= BUSY_PERCENT * percent || waiting >= WAITING_PERCENT * percent) {
+        return SATURATED_PROCESSOR;
+    }
+    if (to->writing - from->writing >= BUSY_PERCENT * percent || store_is_late(c->store)) {
+        return SATURATED_DISK;
+    }
+    return links_are_saturated(c) ? SATURATED_NETWORK : SATURATED_NOTHING;
+}
+
+void cluster_load_look(struct cluster *c)
+{
+    struct load *load = c->load;
+    uint64_t now = env_now(c->loop);
+    if (now - load->last.at < SAMPLE_MS * ENV_MS) {
+        return;
+    }
+    struct load_sample sample = {.at = now, .writing = rio_backlog_time(c->rio)};
+    if (!env_usage(c->loop, &sample.loop)) {
+        sample.loop = load->last.loop;
+    }
+    enum saturation found = load_judge(c, &load->last, &sample);
+    load->last = sample;
+    if (found || now - load->saturated_at >= LINGER_S * ENV_S) {
+        load->saturation = found;
+        load->saturated_at = now;
+    }
+    store_give_way(c->store, load->saturation != SATURATED_NOTHING);
+}
+
+enum saturation cluster_saturation(const struct cluster *c)
+{
+    return c->load->saturation;
+}
+
+void cluster_load_open(struct cluster *c)
+{
+    c->load = MEM_NEW(struct load, .last.at = env_now(c->loop));
+    (void)env_usage(c->loop, &c->load->last.loop);
+}

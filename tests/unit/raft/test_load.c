@@ -1,0 +1,193 @@
+/* test_load: a busy cluster batches what no commit waits for, and an overloaded one keeps its
+ * leader and says what is saturated. */
+#include "tests/unit/unit.h"
+
+#include "raft/cluster_impl.h"
+#include "tests/sim/cluster_world.h"
+
+#include <stdio.h>
+
+#define US (ENV_MS / 1000)
+
+static struct world w;
+static struct world_node *leader, *near, *far; /* the two followers; `far` has the lower id */
+
+static bool is_streaming(struct world *world)
+{
+    return admin_sim_done(world->admin) && source_sim_dumps(world->source) && world_leader(world);
+}
+
+static void begin(void)
+{
+    /* With such a seed, the world leaves log_compression at its default. */
+    world_make(&w, unit_seed() * WORLD_COMPRESSES_EVERY + 1,
+               &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
+    sim_latency(w.sim, 50 * US, 60 * US);
+    source_sim_load(w.source, 0);
+    source_sim_start(w.source);
+    for (size_t i = 0; i < 3; i++) {
+        w.nodes[i].config.snapshot_bytes = w.nodes[i].config.keep_bytes = 0;
+        sim_steady_disk(w.nodes[i].host);
+        world_node_start(&w, i);
+    }
+    admin_sim_start(w.admin);
+    UNIT_REQUIRE(world_until(&w, is_streaming, 60 * ENV_S));
+    leader = world_leader(&w);
+    far = &w.nodes[leader->number == 0 ? 1 : 0];
+    near = &w.nodes[leader->number == 2 ? 1 : 2];
+    sim_host_distance(far->host, 200 * US);
+    world_run(&w, 3 * ENV_S);
+}
+
+static void end(void)
+{
+    cluster_check_files(&w);
+    world_free(&w);
+}
+
+static void commit_steadily(unsigned count, uint64_t interval)
+{
+    for (unsigned i = 0; i < count; i++) {
+        source_sim_commit(w.source, HISTORY_ROWS, 300);
+        world_run(&w, interval);
+    }
+}
+
+static bool all_is_acknowledged(struct world *world)
+{
+    return source_sim_acked(world->source) == world->history->n_txns;
+}
+
+/* Returns the time that one more commit takes. */
+static uint64_t commit_once(void)
+{
+    uint64_t began = sim_now(w.sim);
+    commit_steadily(1, 10 * US);
+    UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 10 * ENV_S));
+    return sim_now(w.sim) - began;
+}
+
+static uint64_t writes_of(const struct world_node *node)
+{
+    return cluster_log_writes(node->cluster)->count;
+}
+
+/* ---- batches ---- */
+
+static void only_a_majority_gets_each_entry_at_once(void)
+{
+    begin();
+    commit_steadily(1000, 500 * US);
+    printf("# %llu and %llu writes\n", (unsigned long long)writes_of(near),
+           (unsigned long long)writes_of(far));
+    UNIT_TRUE(writes_of(far) < writes_of(near) / 2);
+    world_run(&w, 10 * ENV_MS);
+    UNIT_UINT(core_applied(far->cluster->core), core_last(leader->cluster->core));
+    end();
+}
+
+static void the_other_follower_steps_in_when_a_disk_stalls(void)
+{
+    begin();
+    commit_steadily(100, 500 * US);
+    sim_hang_disk(near->host, 200 * ENV_MS);
+    UNIT_TRUE(commit_once() < 5 * ENV_MS);
+    uint64_t all = 0;
+    for (int i = 0; i < 20; i++) {
+        all += commit_once();
+    }
+    UNIT_TRUE(all < 20 * 1500 * US);
+    end();
+}
+
+static bool near_leads(struct world *world)
+{
+    (void)world;
+    return cluster_leading(near->cluster);
+}
+
+static bool far_lacks_entries(struct world *world)
+{
+    (void)world;
+    return core_last(far->cluster->core) + 1 < core_last(near->cluster->core);
+}
+
+/* The follower with the lower id asks for votes first, and the other one 100 ms later. */
+static void a_shorter_log_does_not_delay_an_election(void)
+{
+    begin();
+    for (int i = 0; i < 1000 && (i < 100 || !far_lacks_entries(&w)); i++) {
+        commit_steadily(1, 400 * US);
+    }
+    sim_cut(w.sim, leader->host, far->host);
+    UNIT_REQUIRE(far_lacks_entries(&w));
+    sim_crash(leader->host, SIM_KILL);
+    sim_reset(w.sim, leader->host, far->host);
+    sim_heal_all(w.sim);
+    UNIT_TRUE(world_until(&w, near_leads, 90 * ENV_MS));
+    end();
+}
+
+static void transactions_share_an_entry_while_the_leader_writes(void)
+{
+    begin();
+    for (size_t i = 0; i < 3; i++) {
+        sim_delay_disk(w.nodes[i].host, 2 * ENV_MS);
+    }
+    uint64_t entries = core_last(leader->cluster->core), writes = writes_of(leader);
+    commit_steadily(1000, 300 * US);
+    entries = core_last(leader->cluster->core) - entries;
+    writes = writes_of(leader) - writes;
+    printf("# %llu entries in %llu writes\n", (unsigned long long)entries,
+           (unsigned long long)writes);
+    UNIT_TRUE(entries < writes + writes / 10);
+    end();
+}
+
+/* ---- overload ---- */
+
+/* Keeps 4 MiB waiting for ACKs, and returns what the leader called saturated at the end. */
+static enum saturation overload(uint64_t ns)
+{
+    enum { CLIENTS = 128 };
+    uint64_t term = core_term(leader->cluster->core);
+    for (uint64_t until = sim_now(w.sim) + ns; sim_now(w.sim) < until; world_run(&w, ENV_MS)) {
+        for (size_t n = w.history->n_txns - source_sim_acked(w.source); n < CLIENTS; n++) {
+            source_sim_commit(w.source, HISTORY_ROWS, 32 << 10);
+        }
+    }
+    UNIT_UINT(core_term(leader->cluster->core), term);
+    return cluster_saturation(leader->cluster);
+}
+
+static void saturated_links_are_named(void)
+{
+    begin();
+    commit_steadily(2000, ENV_MS);
+    UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
+    sim_throttle(leader->host, 2 << 20);
+    UNIT_INT(overload(10 * ENV_S), SATURATED_NETWORK);
+    UNIT_INT(cluster_speed_of(near->cluster, leader->id)->saturation, SATURATED_NETWORK);
+    world_run(&w, 8 * ENV_S);
+    UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
+    end();
+}
+
+static void a_saturated_disk_is_named(void)
+{
+    begin();
+    for (size_t i = 0; i < 3; i++) {
+        sim_delay_disk(w.nodes[i].host, 40 * ENV_MS);
+    }
+    commit_steadily(3000, ENV_MS);
+    UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
+    UNIT_INT(overload(3 * ENV_S), SATURATED_DISK);
+    UNIT_UINT(store_rest_after(cluster_store(leader->cluster), ENV_MS), 3 * ENV_MS);
+    end();
+}
+
+UNIT_MAIN("load", UNIT_TEST(only_a_majority_gets_each_entry_at_once),
+          UNIT_TEST(the_other_follower_steps_in_when_a_disk_stalls),
+          UNIT_TEST(a_shorter_log_does_not_delay_an_election),
+          UNIT_TEST(transactions_share_an_entry_while_the_leader_writes),
+          UNIT_TEST(saturated_links_are_named), UNIT_TEST(a_saturated_disk_is_named))
