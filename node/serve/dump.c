@@ -235,13 +235,15 @@ static bool reads_old_file(const struct dump *d)
 }
 
 /* Lets a dump that reads an old file rest after its work, if commits need the machine. The dumps
- * of a worker rest one after the other, so that many of them take no more time than one. */
+ * of a worker rest one after the other, so that many of them take no more time than one. But none
+ * is silent for more than a second, or its replica would time out. */
 static void dump_give_way(struct dump *d, uint64_t began)
 {
     struct worker *w = d->session->worker;
     uint64_t now = env_now(w->env), rest = store_rest_after(w->store, now - began);
     if (rest && !d->rests_until && reads_old_file(d)) {
-        w->rests_until = (w->rests_until > began ? w->rests_until : began) + (now - began) + rest;
+        uint64_t until = (w->rests_until > began ? w->rests_until : began) + (now - began) + rest;
+        w->rests_until = until < now + ENV_S ? until : now + ENV_S;
         /* A timer cannot wait for less, so shorter rests add up. */
         d->rests_until = w->rests_until > now + ENV_MS ? w->rests_until : 0;
     }
