@@ -247,7 +247,7 @@ def test_overload(world):
         site.source.sql("SET GLOBAL binlog_commit_wait_count = 1000, binlog_commit_wait_usec = 3000000")
     else:
         site.source.sql("SET GLOBAL binlog_group_commit_sync_delay = 1000000")
-        site.disk.slow(0.7)
+        site.disk.slow(0.4)  # at 0.7 s, the redo log is at times so late that the disk is the cause
     site.expect("slow down", "overload", "outage", steady=12)
 
 
