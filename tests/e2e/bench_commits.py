@@ -4,12 +4,13 @@ import statistics
 
 import pytest
 
-from harness import MYSQL_9_7, SickDisk, flavours, wait_for
+from harness import BOTH, MYSQL_9_7, SickDisk, flavours, wait_for
 from harness.bench import RELAXED, ROUNDS, Results, Sysbench, builds, cluster_of, room_for_load, turns
 from harness.programs import built
 
 STAGES = {"receive": "receive", "wal": "own log on disk", "peers": "a majority has it", "ack": "send the ACK",
           "total": "total"}
+DURABLE = ["--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1"]
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
@@ -32,29 +33,46 @@ def test_the_stages_of_an_ack(world):
     print("All in microseconds.")
 
 
-@flavours(soak=MYSQL_9_7)
-def test_against_a_lone_server(world):
-    """Each sync takes 1 ms longer. The source has the settings of durability=cluster, and no replicas."""
-    disks, options = SickDisk(world), room_for_load(world.flavour)
-    rivals = {"one durable server": Sysbench(world, world.server("lone", options=options))}
+def start_sources(world, options):
+    """Returns the clients of one source for each build. It waits for the ACKs of a cluster of that build."""
+    rivals = {}
     for name, program in builds().items():
-        source = world.server(f"source{len(rivals)}", options=[*options, *RELAXED])
+        source = world.server(f"source{len(rivals)}", options=[*room_for_load(world.flavour), *options])
         source.add_user("follower")
         source.enable_semi_sync()
         cluster = cluster_of(world, program)
         cluster.follow(source, "start=oldest")
         wait_for(lambda: source.semi_sync()["clients"], 1)
         rivals[name] = Sysbench(world, source)
+    return rivals
+
+
+def compare_on_slow_disks(world, disks, rivals, counts_of_clients):
+    """Each sync takes 1 ms longer."""
     for sysbench in rivals.values():
         sysbench.run(16, 2)  # warms the caches
     disks.slow(0.001)
     results = Results()
     for name in turns(rivals):
-        for clients in (1, 16):
+        for clients in counts_of_clients:
             results.add(name, f"{clients} clients, commits/s", rivals[name].run(clients)[0])
     assert not any(server.semi_sync().get("no_tx") for server in world.servers)
     results.print()
     results.print_ratios("this build")
+
+
+@flavours(soak=MYSQL_9_7)
+def test_against_a_lone_server(world):
+    """The source has the settings of durability=cluster, and no replicas."""
+    disks = SickDisk(world)
+    lone = Sysbench(world, world.server("lone", options=room_for_load(world.flavour)))
+    compare_on_slow_disks(world, disks, {"one durable server": lone, **start_sources(world, RELAXED)}, (1, 16))
+
+
+@flavours(soak=BOTH)
+def test_a_durable_source(world):
+    disks = SickDisk(world)
+    compare_on_slow_disks(world, disks, start_sources(world, DURABLE), (1, 16, 64))
 
 
 @flavours(soak=MYSQL_9_7)

@@ -38,8 +38,9 @@ class BackgroundWork:
 
 
 def sustained_rate(receivers):
-    result = receivers.source.run(3 * SECONDS, clients=CLIENTS)
-    return int(result["commits"] / result["seconds"])
+    """The best of three runs, because the first ones are slowed down by the creation of log segments."""
+    results = [receivers.source.run(10, clients=CLIENTS) for _ in range(3)]
+    return max(int(result["commits"] / result["seconds"]) for result in results)
 
 
 def findings_of(node):
@@ -72,6 +73,8 @@ def test_an_overload(world):
           f"Status in {steps - 1} samples:", dict(findings))
     work.uploads.wait_caught_up(600)
     assert leader.variables()["term"] == term, "the leader has changed"
+    # The synthetic source does not answer questions about its settings, and the archive may give way.
+    assert {kind for kind in findings if " " not in kind} <= {"settings_unchecked", "archive_behind"}
     assert result["slowest"] <= max(10 * result["p50"], 500_000)
     for node in cluster:
         what = f"memory of {node}"
@@ -98,5 +101,29 @@ def test_the_cost_of_background_work(world):
         for what in ("p50", "p99", "p99.9"):
             results.add(name, f"{what}, µs", result[what])
     print(f"{rate:,} transactions/s")
+    results.print()
+    results.print_ratios("this build")
+
+
+@flavours(soak=MYSQL_9_7)
+def test_readers_of_old_files(world):
+    """Four replicas read the leader's files over and over, while the clients saturate the machine."""
+    sample, results = record_sample(world, 12), Results()
+    rivals = {name: Receivers(world, sample, program) for name, program in builds().items()}
+    for name in turns(rivals):
+        cluster, source = rivals[name].cluster, rivals[name].source
+        if not results.rows[name]:
+            cluster.add_user("repl")
+            cluster.holdfast("setting", "set", "max_binlog_total_size=0")
+            source.run(10, clients=CLIENTS)
+        source.begin(2 * SECONDS, clients=CLIENTS)
+        readers = world.start("sh", "-c", 'while "$@"; do :; done', "sh", built("tests/bench/stream_reader"),
+                              cluster.leader().port, "repl", PASSWORD, 4, log="readers.log")
+        written = cluster.leader().bytes_written()
+        result = source.result()
+        written = cluster.leader().bytes_written() - written
+        readers.kill_group()
+        results.add(name, "commits/s", result["commits"] / result["seconds"])
+        results.add(name, "the leader's output, MB/s", written / 1e6 / result["seconds"])
     results.print()
     results.print_ratios("this build")
