@@ -177,6 +177,7 @@ static void cluster_begin_leading(struct cluster *c)
     struct formation_member self;
     char address[FORMATION_ADDRESS];
     c->leading = true;
+    store_accept_backlog(c->store);
     env_log(c->loop, ENV_INFO, "raft: leading term=%llu index=%llu",
             (unsigned long long)core_term(c->core), (unsigned long long)c->state->index);
     cluster_losses_raise(c, c->id, cluster_losses_report(c)); /* before any failover */

@@ -113,6 +113,11 @@ bool store_is_full(const struct store *store)
     return store->pending > store->room;
 }
 
+void store_accept_backlog(struct store *store)
+{
+    store->room = store->pending > store->room ? store->pending : store->room;
+}
+
 bool store_is_late(const struct store *store)
 {
     return store->pending && store->was_late;

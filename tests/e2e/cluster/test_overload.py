@@ -37,6 +37,25 @@ def test_binlog_files_that_are_written_more_slowly_than_the_log(world):
 
 @pytest.mark.alone
 @flavours(full=MYSQL)
+def test_a_new_leader_does_not_wait_for_its_binlog_files(world):
+    """Both followers have left 128 MiB unwritten, for which their disks need more than six seconds."""
+    cluster = world.cluster(start=False)
+    disks = {node: SickDisk(world, node) for node in cluster}
+    cluster.start()
+    source, leader = world.protected_source(cluster), cluster.leader()
+    for node in cluster.followers():
+        disks[node].narrow_binlog()
+    bulk = Bulk(world, source, rate=100)
+    bulk.wait_megabytes(300)
+    began = now()
+    leader.kill()
+    bulk.wait_megabytes(350)
+    assert bulk.longest_pause(began) < limit(1.5)
+    bulk.stop()
+
+
+@pytest.mark.alone
+@flavours(full=MYSQL)
 def test_a_leader_with_a_saturated_processor_keeps_the_lead(world):
     """Each node's event loop shares one processor with a dozen programs that never wait."""
     cluster = world.cluster()
