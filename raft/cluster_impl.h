@@ -369,6 +369,8 @@ void flow_receive(struct cluster *c, struct raft_message *answer);
 void flow_forget(struct cluster *c, uint64_t id);
 /* True: this answer to an append has just been sent, and is to be left out. */
 bool flow_repeats_answer(struct cluster *c, const struct raft_message *answer);
+/* The bytes that were sent to this member, and that it has not stored yet. */
+uint64_t flow_unstored(const struct cluster *c, uint64_t id);
 /* Are entries committed that this connected member has had no room for? */
 bool flow_is_behind(const struct cluster *c, uint64_t id);
 

@@ -2,9 +2,8 @@
  * it. Each member tells the others in its report.
  *
  * Saturation is no fault: clients wait for their commits, so the source slows down to the rate that
- * the cluster sustains. It has three effects. Status names the resource. Background work gives way
- * (store_give_way). And a longer round trip to the source does not count as distance
- * (node/source/source_ready.c), because another leader would get the same load. */
+ * the cluster sustains. Status names the resource, and background work gives way (store_give_way).
+ */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mem.h"
@@ -13,8 +12,9 @@ enum {
     SAMPLE_MS = 1000,
     LINGER_S = 3,      /* a resource counts as saturated for this long after the last such sample */
     BUSY_PERCENT = 75, /* of a sample's time, for the event loop and for the disk */
-    WAITING_PERCENT = 25, /* of a sample's time in which the event loop waits for a processor */
-    QUEUE_MS = 25         /* a message waits this long on a saturated link */
+    WAITING_PERCENT = 25,    /* of a sample's time in which the event loop waits for a processor */
+    QUEUE_BYTES = 256 << 10, /* at least this much is on its way on a saturated link */
+    QUEUE_MS = 25            /* a message waits this long on a saturated link */
 };
 
 /* The times are sums since the start of the process, in ns. */
@@ -39,6 +39,7 @@ static bool links_are_saturated(const struct cluster *c)
         const struct cluster_speed *speed = cluster_speed_of(c, m.id);
         if (m.role == RAFT_VOTER && speed) {
             bool is_full = peers_queue_time(c->peers, m.id) >= QUEUE_MS * ENV_MS &&
+                           flow_unstored(c, m.id) >= QUEUE_BYTES &&
                            speed->saturation != SATURATED_PROCESSOR;
             full_links += is_full;
             free_links += !is_full;

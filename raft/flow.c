@@ -112,11 +112,15 @@ static struct run *flow_add(struct cluster *c, uint64_t id)
     return r;
 }
 
+static uint64_t run_unstored(const struct run *r)
+{
+    return r->bytes[r->sent % MARKS] - r->bytes[r->stored % MARKS];
+}
+
 static bool run_has_room(const struct cluster *c, const struct run *r)
 {
-    uint64_t unstored = r->bytes[r->sent % MARKS] - r->bytes[r->stored % MARKS];
     return MUTATED(BOUND) ||
-           (unstored < UNSTORED_MAX && peers_pending(c->peers, r->id) < QUEUED_MAX);
+           (run_unstored(r) < UNSTORED_MAX && peers_pending(c->peers, r->id) < QUEUED_MAX);
 }
 
 static void run_send_frame(struct run *r, const struct raft_message *m, unsigned n_entries)
@@ -217,6 +221,12 @@ bool flow_repeats_answer(struct cluster *c, const struct raft_message *m)
     f->answer.index = result->last_log_index;
     f->answer.at = now;
     return false;
+}
+
+uint64_t flow_unstored(const struct cluster *c, uint64_t id)
+{
+    const struct run *r = flow_find(c, id);
+    return r && r->term == core_term(c->core) ? run_unstored(r) : 0;
 }
 
 bool flow_is_behind(const struct cluster *c, uint64_t id)

@@ -24,8 +24,7 @@ enum {
     READY_CONNECTIONS = 3,
     TEND_INTERVAL_MS = 500, /* at each interval a connection is queried, and a missing one opened */
     ANSWER_S = 3,           /* time limit of the short query */
-    QUEUE_BYTES = 256 << 10, /* an answer that arrives behind this much binlog measures a queue */
-    BREAK_MS = 900           /* a longer time between two answers is a break in the contact */
+    BREAK_MS = 900          /* a longer time between two answers is a break in the contact */
 };
 
 struct ready_connection {
@@ -34,7 +33,7 @@ struct ready_connection {
     size_t candidate;      /* number of its address in settings.host */
     bool usable;           /* it reached the server that the cluster follows */
     uint64_t asked;        /* when the last query was sent */
-    uint64_t log_bytes;    /* how much binlog this node had received by then */
+    uint64_t busy_time;    /* loop_busy_time at that moment */
 };
 
 struct source_ready {
@@ -69,20 +68,29 @@ static void ready_connection_failed(void *owner, uint16_t code, const char *why)
 
 static void open_missing_connection(struct source_ready *r);
 
-/* Time in a queue is not distance. If it counted, an overloaded leader would always look farther
- * from the source than its followers, and each leader in turn would hand over. */
+/* The total time in which the loop was not free to read an answer; 0: it is unknown. */
+static uint64_t loop_busy_time(const struct source_ready *r)
+{
+    struct env_usage usage;
+    return env_usage(r->loop, &usage) ? usage.running + usage.waiting : 0;
+}
+
+/* The time in which this node was busy does not make a round trip longer. If it did, an overloaded
+ * leader would always look farther from the source than its followers, and each leader in turn
+ * would hand over. */
 static void note_answer(struct source_ready *r, const struct ready_connection *c)
 {
     uint64_t now = env_now(r->loop), took = now - c->asked;
-    bool has_queued = cluster_saturation(r->cluster) ||
-                      cluster_log_bytes(r->cluster).raw - c->log_bytes > QUEUE_BYTES;
     if (!r->heard_at || now - r->heard_at > BREAK_MS * ENV_MS) {
         r->heard_since = now;
     }
     r->heard_at = now;
-    if (!has_queued || !r->round_trips.count || took < recent_least(&r->round_trips)) {
-        recent_add(&r->round_trips, took);
+    uint64_t least = recent_least(&r->round_trips), busy_time = loop_busy_time(r);
+    if (least && took > least && c->busy_time && busy_time > c->busy_time) {
+        uint64_t busy = busy_time - c->busy_time;
+        took = took - least > busy ? took - busy : least;
     }
+    recent_add(&r->round_trips, took);
 }
 
 /* Keeps the connection only if it leads to the server that the cluster follows. No other server is
@@ -108,8 +116,8 @@ static void ready_query_answered(void *owner, int status, const struct result *r
 static void send_ready_query(void *owner)
 {
     struct ready_connection *c = owner;
+    c->busy_time = loop_busy_time(c->pool);
     c->asked = env_now(c->pool->loop);
-    c->log_bytes = cluster_log_bytes(c->pool->cluster).raw;
     client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ready_query_answered);
 }
 

@@ -164,6 +164,25 @@ static void saturated_links_are_named(void)
     end();
 }
 
+static bool another_leads(struct world *world)
+{
+    return world_leader(world) && world_leader(world) != leader;
+}
+
+/* A longer round trip under a moderate load is no queue. */
+static void a_busy_leader_that_becomes_far_hands_over(void)
+{
+    begin();
+    for (int i = 0; i < 15000 && !another_leads(&w); i++) {
+        sim_host_distance(leader->host, i < 2000 ? 0 : 30 * ENV_MS);
+        source_sim_commit(w.source, HISTORY_ROWS, 1500);
+        world_run(&w, ENV_MS);
+        UNIT_REQUIRE(!cluster_saturation(leader->cluster));
+    }
+    UNIT_TRUE(another_leads(&w));
+    end();
+}
+
 static void a_saturated_disk_is_named(void)
 {
     begin();
@@ -181,4 +200,6 @@ UNIT_MAIN("load", UNIT_TEST(only_a_majority_gets_each_entry_at_once),
           UNIT_TEST(the_other_follower_steps_in_when_a_disk_stalls),
           UNIT_TEST(a_shorter_log_does_not_delay_an_election),
           UNIT_TEST(transactions_share_an_entry_while_the_leader_writes),
-          UNIT_TEST(saturated_links_are_named), UNIT_TEST(a_saturated_disk_is_named))
+          UNIT_TEST(saturated_links_are_named),
+          UNIT_TEST(a_busy_leader_that_becomes_far_hands_over),
+          UNIT_TEST(a_saturated_disk_is_named))
