@@ -11,9 +11,10 @@
  * Example: n3 is 80 ms away. n1 sends it entries 11 to 20. 20 ms later libraft offers 11 to 24, and
  * n1 sends 21 to 24.
  *
- * A commit needs only a majority. While entries follow each other closely, the other members get
- * them in batches, HOLD_MS apart, and so need fewer writes and wake-ups. A batch usually leaves
- * together with a new entry. If its member then answers first, the two change places.
+ * A commit needs only a majority. While commits overlap, the other members get the entries in
+ * batches, HOLD_MS apart, and so need fewer writes and wake-ups. A batch usually leaves together
+ * with a new entry. If its member then answers first, the two change places. The commits of a
+ * single client never overlap, and keep the advantage of whichever member is faster each time.
  *
  * Example: n1 leads, and n2 answers before n3. Then n2's disk stalls. n3 gets the waiting entry
  * with its next batch and answers first, so the later entries go to n3 at once.
@@ -59,6 +60,7 @@ struct run {
 };
 
 struct flow {
+    uint64_t busy_until; /* shortly after several entries were last uncommitted at once */
     struct run *runs[CLUSTER_MEMBERS_MAX];
     struct {
         uint64_t to, term, index, at; /* to is 0: there is none */
@@ -130,7 +132,10 @@ static void run_send_frame(struct run *r, const struct raft_message *m, unsigned
     struct span rest = message_append_put(&b, m, n_entries);
     uint64_t now = env_now(c->loop), due = r->sent_at + HOLD_MS * ENV_MS;
     size_t held = r->held + b.len + rest.len;
-    if (r->is_outrun && n_entries && now < due && held < HOLD_BYTES) {
+    if (core_last(c->core) > core_commit(c->core) + 1) {
+        c->flow->busy_until = now + HEARTBEAT_MS * ENV_MS;
+    }
+    if (r->is_outrun && now < c->flow->busy_until && n_entries && now < due && held < HOLD_BYTES) {
         r->held = held;
         peers_hold(c->peers, r->id, &b, rest);
         env_timer_start(&r->hold, due - now);

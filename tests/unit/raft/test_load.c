@@ -53,17 +53,16 @@ static void commit_steadily(unsigned count, uint64_t interval)
     }
 }
 
-static bool all_is_acknowledged(struct world *world)
-{
-    return source_sim_acked(world->source) == world->history->n_txns;
-}
-
 /* Returns the time that one more commit takes. */
 static uint64_t commit_once(void)
 {
     uint64_t began = sim_now(w.sim);
-    commit_steadily(1, 10 * US);
-    UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 10 * ENV_S));
+    size_t count = w.history->n_txns + 1;
+    source_sim_commit(w.source, HISTORY_ROWS, 300);
+    while (source_sim_acked(w.source) < count) {
+        UNIT_REQUIRE(sim_now(w.sim) - began < 10 * ENV_S);
+        world_run(&w, 10 * US);
+    }
     return sim_now(w.sim) - began;
 }
 
@@ -77,7 +76,7 @@ static uint64_t writes_of(const struct world_node *node)
 static void only_a_majority_gets_each_entry_at_once(void)
 {
     begin();
-    commit_steadily(1000, 500 * US);
+    commit_steadily(1000, 300 * US);
     printf("# %llu and %llu writes\n", (unsigned long long)writes_of(near),
            (unsigned long long)writes_of(far));
     UNIT_TRUE(writes_of(far) < writes_of(near) * 2 / 3);
@@ -86,17 +85,29 @@ static void only_a_majority_gets_each_entry_at_once(void)
     end();
 }
 
+static void all_members_get_the_entries_of_a_single_client_at_once(void)
+{
+    begin();
+    for (int i = 0; i < 300; i++) {
+        (void)commit_once();
+        world_run(&w, 700 * US); /* the far follower finishes its write */
+    }
+    printf("# %llu and %llu writes\n", (unsigned long long)writes_of(near),
+           (unsigned long long)writes_of(far));
+    UNIT_TRUE(writes_of(far) > writes_of(near) * 9 / 10);
+    end();
+}
+
 static void the_other_follower_steps_in_when_a_disk_stalls(void)
 {
     begin();
-    commit_steadily(100, 500 * US);
+    commit_steadily(100, 300 * US);
     sim_hang_disk(near->host, 200 * ENV_MS);
     UNIT_TRUE(commit_once() < 5 * ENV_MS);
-    uint64_t all = 0;
-    for (int i = 0; i < 20; i++) {
-        all += commit_once();
-    }
-    UNIT_TRUE(all < 20 * 1500 * US);
+    uint64_t before = writes_of(far);
+    commit_steadily(300, 300 * US); /* that is the time of 45 batches */
+    printf("# %llu writes\n", (unsigned long long)(writes_of(far) - before));
+    UNIT_TRUE(writes_of(far) - before > 80);
     end();
 }
 
@@ -197,6 +208,7 @@ static void a_saturated_disk_is_named(void)
 }
 
 UNIT_MAIN("load", UNIT_TEST(only_a_majority_gets_each_entry_at_once),
+          UNIT_TEST(all_members_get_the_entries_of_a_single_client_at_once),
           UNIT_TEST(the_other_follower_steps_in_when_a_disk_stalls),
           UNIT_TEST(a_shorter_log_does_not_delay_an_election),
           UNIT_TEST(transactions_share_an_entry_while_the_leader_writes),
