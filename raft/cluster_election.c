@@ -188,8 +188,9 @@ void cluster_election_process_gone(struct cluster *c, uint64_t id)
     }
 }
 
-/* A candidate with a shorter log cannot get this node's vote, so this node does not wait for its
- * turn. Under load, one follower's log is usually a little shorter (raft/flow.c). */
+/* Starts this node's election at once if a candidate with a shorter log asks for its vote, because
+ * that candidate cannot get it. Under load, one follower's log is usually a little shorter
+ * (raft/flow.c). */
 void cluster_election_asked(struct cluster *c, const struct raft_request_vote *request)
 {
     struct election *e = c->election;

@@ -322,7 +322,7 @@ void cluster_election_close(struct cluster *c);
 void cluster_election_process_gone(struct cluster *c, uint64_t id);
 /* A member with a damaged log has ended this leader's term: asks for votes at once. */
 void cluster_election_renew(struct cluster *c);
-/* Call it when another node asks for this node's vote. */
+/* Tells the election that another node has asked for this node's vote. */
 void cluster_election_asked(struct cluster *c, const struct raft_request_vote *request);
 /* Called often while this node does not lead: begins an election if the leader is silent. */
 void cluster_election_look(struct cluster *c);

@@ -10,9 +10,11 @@
 
 enum {
     SAMPLE_MS = 1000,
-    LINGER_S = 3,      /* a resource counts as saturated for this long after the last such sample */
-    BUSY_PERCENT = 75, /* of a sample's time, for the event loop and for the disk */
-    WAITING_PERCENT = 25,    /* of a sample's time in which the event loop waits for a processor */
+    LINGER_S = 3, /* a resource counts as saturated for this long after the last such sample */
+    /* The event loop or the disk is saturated if it is busy for this share of the time. */
+    BUSY_PERCENT = 75,
+    /* The processor is also saturated if the event loop waits for it for this share of the time. */
+    WAITING_PERCENT = 25,
     QUEUE_BYTES = 256 << 10, /* at least this much is on its way on a saturated link */
     QUEUE_MS = 25            /* a message waits this long on a saturated link */
 };
@@ -30,7 +32,8 @@ struct load {
     uint64_t saturated_at;
 };
 
-/* A member whose processor is saturated answers late on any link. */
+/* Returns whether the leader's links are too full to reach a majority without a queue. A member
+ * whose processor is saturated answers late on any link, so its link does not count as full. */
 static bool links_are_saturated(const struct cluster *c)
 {
     struct formation_member m;
@@ -48,7 +51,8 @@ static bool links_are_saturated(const struct cluster *c)
     return full_links && free_links < cluster_voters(c) / 2;
 }
 
-/* The processor comes first, because waiting for it also lengthens the other times. */
+/* Returns the resource that was saturated between two samples. The processor is checked first,
+ * because waiting for it also makes disks and links look slow. */
 static enum saturation load_judge(const struct cluster *c, const struct load_sample *from,
                                   const struct load_sample *to)
 {

@@ -53,14 +53,16 @@ struct run {
     bool accepted;         /* the member has said that its log reaches `base` */
     uint64_t refused_at;   /* when a refusal last ended a run */
     uint64_t bytes[MARKS]; /* at index % MARKS: the bytes of the run up to this entry */
-    bool is_outrun;        /* others made a majority for the entries of its last answer before it */
+    bool is_outrun;        /* a majority had answered before the member's last answer came */
     uint64_t sent_at;      /* when an append last left for the member */
     size_t held;           /* the bytes of the appends that are held back */
-    struct env_timer hold; /* sends them, unless a later append does */
+    struct env_timer hold; /* sends the held appends, unless a later one does */
 };
 
 struct flow {
-    uint64_t busy_until; /* shortly after several entries were last uncommitted at once */
+    /* Entries may be held back until this time, which is shortly after two commits last overlapped.
+     */
+    uint64_t busy_until;
     struct run *runs[CLUSTER_MEMBERS_MAX];
     struct {
         uint64_t to, term, index, at; /* to is 0: there is none */
@@ -77,7 +79,7 @@ static struct run *flow_find(const struct cluster *c, uint64_t id)
     return NULL;
 }
 
-/* Call it when the member has been sent everything that was held back. */
+/* Records that the member has just been sent everything that was held back. */
 static void run_note_sending(struct run *r)
 {
     r->held = 0;

@@ -25,7 +25,7 @@
 #define HOLD_NS (2 * ENV_MS)
 enum { HOLD_BYTES = 64 << 10 };
 
-/* the bounds of `room`, and the time after which a write is late */
+/* Between ROOM_MIN and ROOM_MAX bytes may wait to be written. A write is late after LATE_MS. */
 enum { ROOM_MIN = 4 << 20, ROOM_MAX = 64 << 20, LATE_MS = 400 };
 
 /* ---- open ---- */

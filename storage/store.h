@@ -201,8 +201,8 @@ void store_remove_salvaged(struct store *store, const char *path);
 uint64_t store_pending(const struct store *store);
 /* Are so many bytes pending that the leader should read no more from the source? */
 bool store_is_full(const struct store *store);
-/* Call it on a new leader. What it has left unwritten as a follower then does not make the store
- * full, so commits continue while that backlog shrinks. */
+/* Keeps the bytes that are pending now from making the store full. A new leader calls this, so that
+ * commits continue while it writes the backlog from its time as a follower. */
 void store_accept_backlog(struct store *store);
 /* Are the files written more slowly than their bytes arrive? */
 bool store_is_late(const struct store *store);

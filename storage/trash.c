@@ -47,7 +47,7 @@ static void trash_forget_first(struct trash *t)
     mem_free(d);
 }
 
-/* False: the file is small by now, or cannot be shortened. */
+/* Shortens a file by one step. Returns false if it is small by now, or cannot be shortened. */
 static bool trash_shorten(struct env *env, const char *path)
 {
     LOCAL_FILE(file);

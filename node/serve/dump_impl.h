@@ -43,7 +43,7 @@ struct dump {
     struct session *session;
     enum dump_phase phase; /* set it with dump_enter */
     LIST_ENTRY(dump) link; /* in the worker's list of dumps */
-    uint64_t rests_until;  /* it gives way to commits until then; 0: it does not */
+    uint64_t rests_until;  /* the dump gives way to commits until then; 0: it does not */
 
     /* what the replica asked for */
     enum dump_mode mode;

@@ -132,7 +132,7 @@ struct source_batch {
     uint64_t asked_at;  /* when the first event that asked for an ACK was read */
     uint32_t timestamp; /* of the last event, by the source's clock */
     bool complete;      /* a transaction, or an event between transactions, ended in this batch */
-    bool is_busy;       /* the batch before it had several transactions */
+    bool is_busy;       /* the previous batch had several transactions */
 };
 
 /* Early ACKs: right after a dump begins, MySQL may not read its ACKs yet, so they are also sent on

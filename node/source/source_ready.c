@@ -33,7 +33,7 @@ struct ready_connection {
     size_t candidate;      /* number of its address in settings.host */
     bool usable;           /* it reached the server that the cluster follows */
     uint64_t asked;        /* when the last query was sent */
-    uint64_t busy_time;    /* loop_busy_time at that moment */
+    uint64_t busy_time;    /* the result of loop_busy_time when the last query was sent */
 };
 
 struct source_ready {
@@ -68,16 +68,16 @@ static void ready_connection_failed(void *owner, uint16_t code, const char *why)
 
 static void open_missing_connection(struct source_ready *r);
 
-/* The total time in which the loop was not free to read an answer; 0: it is unknown. */
+/* Returns how long the loop has run or waited for a processor so far, or 0 if that is unknown. */
 static uint64_t loop_busy_time(const struct source_ready *r)
 {
     struct env_usage usage;
     return env_usage(r->loop, &usage) ? usage.running + usage.waiting : 0;
 }
 
-/* The time in which this node was busy does not make a round trip longer. If it did, an overloaded
- * leader would always look farther from the source than its followers, and each leader in turn
- * would hand over. */
+/* Records the round trip of an answer, less the time in which the loop was busy. Otherwise an
+ * overloaded leader would always look farther from the source than its followers, and each leader
+ * in turn would hand over. */
 static void note_answer(struct source_ready *r, const struct ready_connection *c)
 {
     uint64_t now = env_now(r->loop), took = now - c->asked;

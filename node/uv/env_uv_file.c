@@ -218,7 +218,8 @@ int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em)
               : 0;
 }
 
-/* The kernel grants a write lease only on a file that is open nowhere else. If somebody opens the
+/* Finds out whether the file can be shortened without harm to anybody else. The test is a write
+ * lease, which the kernel grants only on a file that is open nowhere else. If somebody opens the
  * file during the lease, the kernel sends a signal, which must be one that is ignored. */
 bool file_is_sole_user(struct env_file *file)
 {

@@ -242,7 +242,8 @@ int rio_truncate(struct raft_io *io, raft_index index);
 /* begins to write all queued appends and truncations as one batch, unless a batch is being
  * written */
 void rio_start_batch(struct rio *rio);
-/* The same at the end of the loop's turn, so that entries that arrive together share a write. */
+/* Calls rio_start_batch at the end of the loop's turn, so that entries that arrive together share a
+ * write. */
 void rio_start_batch_soon(struct rio *rio);
 void rio_tend_spares(struct rio *rio); /* on the wal env: begins a job of wal_spare_begin */
 /* Cancels what is queued, newest first. The other order would make libraft truncate the same

@@ -119,7 +119,7 @@ static void snapshot_put_files(struct env_msg *msg)
     store_install(rio->store, rio->put.install, snapshot_put_installed, rio);
 }
 
-/* Runs on the spare env, so that no commit waits for these syncs. */
+/* Writes both snapshot files. It runs on the spare env, so that no commit waits for their syncs. */
 static void snapshot_put_write(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, put.msg);

@@ -87,7 +87,8 @@ void peers_flush(struct peers *peers, uint64_t id);
 void peers_send_report(struct peers *peers, uint64_t id, struct buf *frame);
 /* The shortest of the last round trips to this peer, in ns; 0: not measured yet. */
 uint64_t peers_round_trip(const struct peers *peers, uint64_t id);
-/* How much longer the last round trip took, if much was being sent; otherwise 0. */
+/* Returns how much longer than the shortest round trip the last one took, in ns. The result is 0 if
+ * little was being sent at that time. */
 uint64_t peers_queue_time(const struct peers *peers, uint64_t id);
 /* Returns why the connection to this peer is down; "" if it is up. */
 const char *peers_trouble(const struct peers *peers, uint64_t id);

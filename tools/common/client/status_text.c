@@ -226,7 +226,7 @@ static void describe_source(const struct report *r, size_t row, struct table_lin
                                 : "unknown");
 }
 
-/* "": the member has reported no saturated resource. */
+/* Returns the resource that a member reports as saturated, or "" if there is none. */
 static const char *saturation_of(const struct result *members, const char *id)
 {
     const char *resource = NULL;
