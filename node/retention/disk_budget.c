@@ -70,11 +70,12 @@ uint64_t disk_spare_bytes(struct disk_use disk)
     return less_by(disk.left, room_wanted(disk));
 }
 
-/* Files that are well beyond their limit are kept for a reader, and will continue to grow. */
+/* Files that are well beyond their limit are kept for a reader, and will continue to grow. A small
+ * excess is normal, because files wait for the archive and for the next purge. */
 bool disk_fills_soon(struct disk_use disk, uint64_t own, uint64_t most, uint64_t hourly)
 {
-    bool is_bounded = most && own <= most + most / 10 &&
-                      less_by(most, own) <= disk_spare_bytes(disk);
+    uint64_t excess = (most > hourly ? most : hourly) / 10;
+    bool is_bounded = most && own <= most + excess && less_by(most, own) <= disk_spare_bytes(disk);
     return disk.size && !is_bounded && disk_spare_bytes(disk) < 2 * hourly;
 }
 

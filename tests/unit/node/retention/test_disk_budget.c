@@ -50,6 +50,8 @@ static void a_disk_with_room_for_two_hours_is_reported_unless_the_files_cannot_g
     UNIT_TRUE(!disk_fills_soon(disk, 4300 * GB, 4300 * GB, 360 * GB));
     UNIT_TRUE(disk_fills_soon(disk, 4300 * GB, 3000 * GB, 360 * GB));
     UNIT_TRUE(disk_fills_soon(disk, 4300 * GB, 6000 * GB, 360 * GB));
+    UNIT_TRUE(!disk_fills_soon(disk, 22 * GB, 10 * GB, 360 * GB)); /* two minutes too many */
+    UNIT_TRUE(disk_fills_soon(disk, 70 * GB, 10 * GB, 360 * GB));
 }
 
 static void a_fetch_leaves_the_last_room_to_the_neighbours(void)
