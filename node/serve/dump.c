@@ -234,9 +234,9 @@ static bool reads_old_file(const struct dump *d)
     return filelist_find(files, d->at_era, d->at_file, &at) && at + 1 < filelist_count(files);
 }
 
-/* Lets a dump that reads an old file rest after its work, if commits need the machine. The dumps
- * of a worker rest one after the other, so that many of them take no more time than one. But none
- * is silent for more than a second, or its replica would time out. */
+/* Pauses a dump that reads an old binlog file while the node is saturated. All such dumps of a
+ * worker share one allowance of time. A pause lasts at most a second, so that the replica does not
+ * time out. */
 static void dump_give_way(struct dump *d, uint64_t began)
 {
     struct worker *w = d->session->worker;

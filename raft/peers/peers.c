@@ -252,7 +252,7 @@ static void conn_send_wire(struct conn *c)
     }
 }
 
-/* Adds frames to c->wire, without sending them. */
+/* Appends frames to the connection's output buffer, encrypted if it uses TLS. It sends nothing. */
 static bool conn_put(struct conn *c, struct buf *head, struct span rest)
 {
     struct errmsg em;

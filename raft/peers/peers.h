@@ -80,7 +80,7 @@ bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
 /* The same for a frame that continues with `rest`. With TLS, these bytes are encrypted where they
  * are, without a copy. */
 bool peers_send_parts(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
-/* As peers_send_parts, but the frame leaves only with the next one, or at peers_flush. */
+/* Buffers a frame for a peer. It is sent together with the next frame, or by peers_flush. */
 void peers_hold(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
 void peers_flush(struct peers *peers, uint64_t id);
 /* As peers_send, for one MESSAGE_REPORT. The peer answers it, and that measures the round trip. */

@@ -19,7 +19,7 @@ static bool is_streaming(struct world *world)
 
 static void begin(void)
 {
-    /* With such a seed, the world leaves log_compression at its default. */
+    /* Some seeds make the simulator force log_compression on. This seed is never one of them. */
     world_make(&w, unit_seed() * WORLD_COMPRESSES_EVERY + 1,
                &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
     sim_latency(w.sim, 50 * US, 60 * US);
