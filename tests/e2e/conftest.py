@@ -14,6 +14,7 @@ sys.dont_write_bytecode = not sys.pycache_prefix  # the source tree stays clean
 pytest.register_assert_rewrite("harness", "undo")
 
 from harness import TIERS, Topology, World, timing  # noqa: E402
+from harness.tiers import OWN  # noqa: E402
 
 # The servers of these folders have their vendors' defaults for the performance schema and for name resolution.
 NOT_LEAN = ("failover", "gate", "source")
@@ -45,6 +46,10 @@ def tier_of(item):
                default=TIERS.index("default"))
 
 
+def flavour_of(item):
+    return item.callspec.params.get("flavour") if hasattr(item, "callspec") else None
+
+
 def runs_alone(item):
     return timing.limits_apply and item.get_closest_marker("alone") is not None
 
@@ -52,7 +57,7 @@ def runs_alone(item):
 def pytest_collection_modifyitems(config, items):
     wanted = TIERS.index(config.getoption("tier"))
     shard, shards = map(int, config.getoption("shard").split("/"))
-    chosen = [item for item in items if tier_of(item) <= wanted][shard - 1::shards]
+    chosen = [item for item in items if tier_of(item) <= wanted and OWN in ("", flavour_of(item))][shard - 1::shards]
     config.hook.pytest_deselected(items=list(set(items) - set(chosen)))
     items[:] = chosen
     items.sort(key=runs_alone)
@@ -98,8 +103,8 @@ def pytest_runtest_protocol(item):
 
 
 def new_world(item):
-    callspec, marked = getattr(item, "callspec", None), item.get_closest_marker
-    return World(callspec.params.get("flavour") if callspec else None, quiet=not marked("background"),
+    marked = item.get_closest_marker
+    return World(flavour_of(item), quiet=not marked("background"),
                  on_disk=bool(marked("on_disk")) or runs_alone(item), lean=item.path.parent.name not in NOT_LEAN)
 
 

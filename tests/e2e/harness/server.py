@@ -241,7 +241,8 @@ class Server(SqlEndpoint):
     def validate_passwords(self):
         """Switches the server's password policy on. MariaDB is restarted for that."""
         if self.is_mariadb:
-            plugins = need(f"plugins-{self.flavour}") / "root/usr/lib/mysql/plugin"
+            home = need(f"plugins-{self.flavour}")
+            plugins = home / (home / "info").read_text().split("PLUGINS=")[1].strip()
             self.options += [f"--plugin-dir={plugins}", "--plugin-load-add=simple_password_check"]
             self.restart()
         else:

@@ -14,6 +14,10 @@ MARIADB, MARIADB_11 = "mariadb-10.11", "mariadb-11.8"
 # Most tests use the version that most shops run. It comes through micromamba, so a machine without that program
 # gets Debian's MySQL instead of skipping half of the tests.
 MYSQL = MYSQL_8_4 if shutil.which("micromamba") or (servers_cache() / MYSQL_8_4).exists() else MYSQL_9_7
+# "tools/check --server" names a server of the user's own. It takes the place of the usual one of its kind.
+OWN = os.environ.get("HOLDFAST_OWN_SERVER", "")
+MYSQL = OWN if OWN.startswith("mysql") else MYSQL
+MARIADB = OWN if OWN.startswith("mariadb") else MARIADB
 BOTH = [MYSQL, MARIADB]
 NEWEST = [*BOTH, MARIADB_11]
 OLDER = [MYSQL_8_0, MYSQL_5_7]
