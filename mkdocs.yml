@@ -7,6 +7,7 @@ theme:
   font: false  # the site loads nothing from other hosts
   features:
     - content.code.copy
+    - navigation.footer
     - navigation.tabs
     - navigation.sections
     - search.highlight
@@ -19,6 +20,33 @@ hooks:
 
 plugins:
   - search
+  - redirects:
+      # The pages of version 0.4 that have become part of a chapter.
+      redirect_maps:
+        ansible.md: install.md
+        archive.md: backups.md
+        barrier.md: managed-mode.md
+        change-data-capture.md: readers.md
+        demo.md: tutorial.md
+        disk-space.md: monitoring.md
+        durability.md: managed-mode.md
+        gate.md: managed-mode.md
+        getting-started.md: tutorial.md
+        kubernetes.md: install.md
+        manual-setup.md: install.md
+        many-clusters.md: operations.md
+        new-replica.md: replicas.md
+        point-in-time-recovery.md: recovery.md
+        project-status.md: promises.md
+        roll-forward.md: recovery.md
+        routing.md: failover.md
+        server-maintenance.md: operations.md
+        tools.md: readers.md
+        tutorial-recovery.md: tutorial.md
+        undo.md: recovery.md
+        uninstall.md: operations.md
+        upgrade.md: operations.md
+        verify.md: replicas.md
 
 markdown_extensions:
   - toc:
@@ -26,57 +54,34 @@ markdown_extensions:
 
 nav:
   - Home: README.md
-  - Tutorial:
-      - demo.md
-      - getting-started.md
-      - tutorial-recovery.md
+  - Tutorial: tutorial.md
+  - Promises:
+      - promises.md
+      - limits.md
+  - Guide:
+      - install.md
+      - protect-a-source.md
+      - replicas.md
+      - failover.md
+      - monitoring.md
+      - backups.md
+      - recovery.md
+      - managed-mode.md
+      - security.md
+      - operations.md
+      - readers.md
+  - Emergencies: emergencies.md
   - Concepts:
       - how-it-works.md
       - modes.md
       - source-changes.md
       - sites.md
-      - limits.md
-      - project-status.md
-  - Guides:
-      - Set up:
-          - install.md
-          - ansible.md
-          - kubernetes.md
-          - manual-setup.md
-          - protect-a-source.md
-          - security.md
-      - Failover:
-          - failover.md
-          - routing.md
-          - gate.md
-          - barrier.md
-      - Backup and recovery:
-          - undo.md
-          - archive.md
-          - backups.md
-          - point-in-time-recovery.md
-          - roll-forward.md
-      - Replicas and readers:
-          - replicas.md
-          - new-replica.md
-          - verify.md
-          - change-data-capture.md
-          - tools.md
-      - Operations:
-          - emergencies.md
-          - monitoring.md
-          - operations.md
-          - server-maintenance.md
-          - disk-space.md
-          - many-clusters.md
-          - durability.md
-          - upgrade.md
-          - uninstall.md
   - Reference:
       - commands.md
       - settings.md
       - problems.md
       - errors.md
+      - servers.md
       - checks.md
       - json.md
       - accounts.md

@@ -1,5 +1,5 @@
 /* tool_refusals.c: errors that keep a DBA's tools from crashing, and from doing harm, when they
- * connect to a node. docs/tools.md describes the user-visible behaviour.
+ * connect to a node. docs/readers.md describes the user-visible behaviour.
  *
  * A replica names a node as its source, so tools reach a node without being told to. */
 #include "node/admin/handler.h"

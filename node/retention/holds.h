@@ -1,5 +1,5 @@
 /* holds.h: an account with a hold keeps binlog files for its readers, even while they are
- * disconnected. docs/change-data-capture.md describes the user-visible behaviour.
+ * disconnected. docs/readers.md describes the user-visible behaviour.
  *
  * Each reader, known by its server_id, has a place: a record in the replicated state with the
  * oldest file that it may ask for. The leader moves the places according to what the nodes have

@@ -1,5 +1,5 @@
 /* relay.h: passes a client's queries to a database server, so that a reader such as Debezium gets
- * rows and the binlog from one address. docs/change-data-capture.md says what users see.
+ * rows and the binlog from one address. docs/readers.md says what users see.
  *
  * A session has a relay if its account has that option. The relay opens one connection at the first
  * statement that is for a server (relay_route.h), and logs in with the client's own name and

@@ -1,4 +1,4 @@
-# Installs or upgrades the Holdfast cluster of an inventory. docs/ansible.md is the guide.
+# Installs or upgrades the Holdfast cluster of an inventory. docs/install.md#ansible is the guide.
 - name: Holdfast
   hosts: holdfast_nodes:holdfast_servers
   become: true

@@ -1,4 +1,4 @@
-# The Helm chart for the nodes of one Holdfast cluster. docs/kubernetes.md is its guide.
+# The Helm chart for the nodes of one Holdfast cluster. docs/install.md#kubernetes is its guide.
 apiVersion: v2
 name: holdfast
 description: The nodes of a zero-loss binlog tier for MySQL and MariaDB

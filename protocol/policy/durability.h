@@ -1,5 +1,5 @@
 /* durability.h: the rules of durability=cluster, with which only the nodes sync a commit.
- * docs/durability.md describes them for operators. */
+ * docs/managed-mode.md describes them for operators. */
 #ifndef HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 #define HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 

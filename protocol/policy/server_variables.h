@@ -4,7 +4,7 @@
  *
  * tests/e2e/guides/test_server_variables.py fails if the code sets a variable that has no row here,
  * or if a row names one that the code does not set. `make manual` writes the table into
- * docs/modes.md. The private server of a backup or a restore is Holdfast's own, and is not covered.
+ * docs/servers.md. The private server of a backup or a restore is Holdfast's own, and is not covered.
  */
 #ifndef HOLDFAST_PROTOCOL_POLICY_SERVER_VARIABLES_H
 #define HOLDFAST_PROTOCOL_POLICY_SERVER_VARIABLES_H
@@ -38,13 +38,13 @@
       "it provides semi-sync", \
       "stays installed") \
     V("sync_binlog innodb_flush_log_at_trx_commit", "sync_binlog innodb_flush_log_at_trx_commit", \
-      "1 on the source unless the check is waived; persisted. With [`durability=cluster`](durability.md) the gate sets 0 and 2, and never persists them", \
+      "1 on the source unless the check is waived; persisted. With [`durability=cluster`](managed-mode.md#speed-up-commits) the gate sets 0 and 2, and never persists them", \
       "a source that has crashed must still have every commit that the cluster has", \
       "1 stays. `source unmanage` waits until a relaxed source has 1 again, `source release` warns if it has not, and `gate uninstall` refuses until then") \
     V("read_only super_read_only", "read_only", \
       "`ON` on candidates, on an old source, and at each start through the gate; `OFF` on the source when it is opened. `ON` is persisted when a server becomes a replica, and removed when it becomes the source; `OFF` is never persisted. MariaDB 12 replicas get `NO_LOCK_NO_ADMIN` in managed mode. Some commands lift `super_read_only` or that level for a moment", \
       "only one server may accept writes", \
-      "replicas stay read-only. `source release` removes what would start the source read-only, or warns if it cannot. Other persisted values stay [until you reset them](uninstall.md)") \
+      "replicas stay read-only. `source release` removes what would start the source read-only, or warns if it cannot. Other persisted values stay [until you reset them](operations.md#remove-holdfast)") \
     V("offline_mode", "max_user_connections", \
       "`ON`, or -1, at a start through the gate, and on a server that has a local write, is being rebuilt or has not rejoined", \
       "clients must not read data that may be rolled back or is incomplete", \
@@ -94,7 +94,7 @@
       "a backup must not starve the server's replication", \
       "is restored when the copy ends") \
     V("replica_exec_mode slave_exec_mode", "slave_exec_mode slave_run_triggers_for_rbr", \
-      "`STRICT` and `NO` on the spare server of a [restore](point-in-time-recovery.md). That server also runs read-only, without events, semi-sync, `gtid_strict_mode` or syncs, and with its own number of appliers", \
+      "`STRICT` and `NO` on the spare server of a [restore](recovery.md#restore-to-a-point-in-time). That server also runs read-only, without events, semi-sync, `gtid_strict_mode` or syncs, and with its own number of appliers", \
       "a row that does not fit must be an error, and no trigger may run twice", \
       "all are restored when the restore ends, or by a restart")
 /* clang-format on */

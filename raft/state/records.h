@@ -129,7 +129,7 @@ struct record_node {
     char former[MEMBER_ADDRESS_SIZE]; /* the address before that; "": it has not moved */
 };
 
-/* The archive: see docs/archive.md. Its two positions decide what a purge does with a file; see
+/* The archive: see docs/backups.md. Its two positions decide what a purge does with a file; see
  * state_purge. A position that names no listed file is before the oldest one. */
 struct record_archive {
     char url[512];    /* "": there is no archive */

@@ -1,6 +1,6 @@
 """Turns the results of bench_alternatives.py into tables and a chart.
 
-As a program (make bench-pages), it rewrites the chart, and the marked parts of README.md and docs/speed.md.
+As a program (make bench-pages), it rewrites the chart, and the marked part of docs/speed.md.
 """
 import json
 import re
@@ -104,9 +104,9 @@ class Report:
 
     def other_figures(self, flavour):
         return markdown_table(
-            ["", "syncs per commit, 1 client", "50 MB in one commit", "pause after SIGKILL", "commits lost by SIGKILL",
-             "lost if all machines lose power"],
-            [[title(name, flavour), f"{figures['slow 1 syncs']:.1f}", cell(figures, "large", " s"),
+            ["", "waits for the disk of", "syncs per commit, 1 client", "50 MB in one commit", "pause after SIGKILL",
+             "commits lost by SIGKILL", "lost if all machines lose power"],
+            [[title(name, flavour), ROWS[name][1], f"{figures['slow 1 syncs']:.1f}", cell(figures, "large", " s"),
               cell(figures, "pause", " s"), cell(figures, "lost"), ROWS[name][2]] for name, figures in self.rows(flavour)])
 
     def ratio(self, flavour, name, load, goal):
@@ -132,19 +132,6 @@ class Report:
             parts += ["The large commit and the kill are measured once, without the delay:", self.other_figures(flavour)]
         return "\n\n".join([*parts, "### Ratios", f"The commit rate of `durability=cluster`, with {DISKS['slow']}:",
                             self.ratios()])
-
-    def summary(self):
-        """The table of README.md."""
-        def pauses(name):
-            if name in ("single", "semi_sync", "semi_sync_durable"):
-                return "no automatic failover"
-            cells = [cell(self.results.get((flavour, name), {}), "pause", " s") if exists(flavour, name) else "MySQL only"
-                     for flavour in FLAVOURS]
-            return " / ".join(text or "not measured" for text in cells) if any(cells) else "not measured"
-
-        return markdown_table(["", "a commit waits for the disk of", "lost if all machines lose power",
-                               "pause when the source is killed, MySQL / MariaDB"],
-                              [[title(name), *ROWS[name][1:], pauses(name)] for name in ROWS])
 
     def chart(self):
         """A panel of bars for each flavour and number of clients."""
@@ -191,7 +178,6 @@ def main():
     if not report.results:
         sys.exit(f"no results in {RESULTS}; run make bench T=alternatives first")
     (SOURCES / "docs/images/speed.svg").write_text(report.chart())
-    replace_marked(SOURCES / "README.md", report.summary())
     replace_marked(SOURCES / "docs/speed.md", report.details())
     print(report.ratios())
     missing = [f"{flavour}-{name}" for flavour in FLAVOURS for name in ROWS

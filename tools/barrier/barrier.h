@@ -7,7 +7,7 @@
  *     mariadb.c   finds the same place in MariaDB, which has no such hook
  *
  * The library has no thread, opens no file and no connection, and needs only libc. It does nothing
- * until the guard arms it. docs/barrier.md describes it for operators. */
+ * until the guard arms it. docs/managed-mode.md describes it for operators. */
 #ifndef HOLDFAST_TOOLS_BARRIER_BARRIER_H
 #define HOLDFAST_TOOLS_BARRIER_BARRIER_H
 

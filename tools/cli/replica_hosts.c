@@ -1,5 +1,5 @@
 /* replica_hosts.c: `holdfast server list --dsn-table` and `--replica-hosts`, which list the
- * replicas for other tools (docs/tools.md). Neither needs a leader. */
+ * replicas for other tools (docs/readers.md). Neither needs a leader. */
 #include "tools/cli/cli.h"
 
 #include "protocol/base/mem.h"

@@ -173,7 +173,7 @@ def test_the_certificate_of_the_service_is_verified(world, s3):
 
 @pytest.mark.full
 def test_the_printed_permissions_are_enough_and_all_needed(world, s3):
-    policy = re.search(r'^    \{"Version".*?\]\}$(?=\n\n)', (SOURCES / "docs/archive.md").read_text(), re.M | re.S)[0]
+    policy = re.search(r'^    \{"Version".*?\]\}$(?=\n\n)', (SOURCES / "docs/backups.md").read_text(), re.M | re.S)[0]
 
     def account(*without):
         limited = json.loads(policy)

@@ -336,14 +336,14 @@ def test_the_commands_of_the_page_work(world):
     source = world.protected_source(cluster)
     reader = Reader(cluster[1], {"s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials,
                                  "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120": source.gtids(), "/srv/binlog": "fetched"})
-    reader.follow(printed("archive.md", "# Archive the binlog", "## Expiry", "## Check the archive",
-                          "## Keep less on the nodes"))
+    reader.follow(printed("backups.md", "## Archive the binlog", "### Expiry", "### Check the archive",
+                          "### Keep less on the nodes"))
     uploads = Uploads(world, cluster, s3)
     uploads.check()
     assert [backup["state"] for backup in cluster.json("backup", "list")] == ["external"]
 
     world.env.update((name.upper(), value) for name, value in re.findall(r"(aws_\w+) *= *(\S+)", s3.credentials.read_text()))
-    reader.follow(printed("archive.md", "### Without the cluster"))
+    reader.follow(printed("backups.md", "#### Read the archive without the cluster"))
     assert list(world.dir.glob("fetched/*/mysql-bin.000001"))
 
 

@@ -36,7 +36,7 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
 
     # the commands at the top of the page, as they are printed
     dry_run, real = [line.replace("14:03:10", utc(second)).replace("--db-user ops", "").split()[3:]
-                     for _, line in printed("roll-forward.md", "holdfast restore db4 --until")]
+                     for _, line in printed("recovery.md", "holdfast restore db4 --until")]
     shown = spare.restore(*dry_run).out.split("---- recovery target")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
     assert orders(spare) == 2

@@ -171,7 +171,7 @@ def test_no_restore_crosses_a_gap_and_a_killed_one_leaves_nothing_behind(world):
     wait_until(lambda: new.server.replica_status()["Replica_IO_Running"] != "Yes")
 
     # the commands at the top of the page, as they are printed
-    line = printed_line("roll-forward.md", "holdfast restore db4 --from")
+    line = printed_line("recovery.md", "holdfast restore db4 --from")
     new.restore(*shlex.split(line.replace("s3://backups/binlog", url).replace("--db-user ops", ""))[3:])
     assert (orders(new), new.settings(), new.server.replica_status()) == (9, settings, {})
 

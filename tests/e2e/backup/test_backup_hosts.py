@@ -38,13 +38,13 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     replica = world.replica(cluster[2])
     key = ["--key-file", world.file("key", secrets.token_hex(32))]
     uploads = Uploads(world, cluster, s3, key).set()
-    policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [').replace(
+    policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [', "### Credentials for the hosts").replace(
         "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}").replace(
         "SERVER", f"{replica.port:08x}")
     limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
     cluster.refused("archive_error: AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
 
-    *on_node, install = printed("backups.md", "# Schedule backups")
+    *on_node, install = printed("backups.md", "## Schedule backups")
     token = re.search(r"backup install (\S+)", Reader(cluster[1]).follow(on_node))[1]
     words = [*substitute(install.line, {"TOKEN": token, "/root/s3": limited}).split()[3:], *key]
     db1, db2, spare, thief = (BackupHost(world, name) for name in ("db1", "db2", "spare", "thief"))
@@ -84,7 +84,7 @@ def test_hosts_need_no_options_and_cannot_delete(world):
 
     second = checked(db2, "create")["id"]
     db2.refused("usage", "backup", "delete", first, "--yes")
-    Reader(cluster[2], {"20261229T140310Z-5f3a09c1": first}).follow(printed("backups.md", "## Retention"))
+    Reader(cluster[2], {"20261229T140310Z-5f3a09c1": first}).follow(printed("backups.md", "### Retention"))
     cluster.refused("loss_not_accepted", "backup", "delete", second, "--yes")
     checked(cluster, "delete", second, "--accept-data-loss", "a test")
     wait_for(lambda: cluster.json("backup", "list"), [], 60)

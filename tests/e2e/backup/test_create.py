@@ -157,7 +157,7 @@ def test_a_difference_rules_out_a_replica_and_its_recent_backups_but_a_local_acc
     cluster, replica = topology.cluster, topology.third
     verify = ["verify", replica.address, "--db-user", "ops"]
     Uploads(world, cluster).set()
-    [grants] = [line for prompt, line in printed("backups.md", "## Take a backup now") if prompt == "mariadb>"]
+    [grants] = [line for prompt, line in printed("backups.md", "### Take a backup now") if prompt == "mariadb>"]
     replica.locally(f"CREATE USER backup@localhost IDENTIFIED BY '{PASSWORD}'; {grants}")
     cluster.holdfast(*verify, check=False)
     good = create_backup(world, cluster, replica, "--db-user", "backup")["id"]
@@ -176,7 +176,7 @@ def test_a_difference_rules_out_a_replica_and_its_recent_backups_but_a_local_acc
 @flavours(full=[MYSQL], soak=["mysql-8.0"])
 def test_clone_works_with_the_documented_privileges(world, topology):
     Uploads(world, topology.cluster).set()
-    grants = [line for prompt, line in printed("backups.md", "## Take a backup now") if prompt == "mysql>"]
+    grants = [line for prompt, line in printed("backups.md", "### Take a backup now") if prompt == "mysql>"]
     topology.source.sql(f"CREATE USER backup@localhost IDENTIFIED BY '{PASSWORD}'; {''.join(grants)}")
     topology.third.catch_up(topology.source)
     create_backup(world, topology.cluster, topology.third, "--db-user", "backup")

@@ -19,7 +19,7 @@ def create_wiki(source):
 
 
 def exclude(cluster):
-    Reader(cluster[1]).follow(printed("backups.md", "## Exclude a table"))
+    Reader(cluster[1]).follow(printed("backups.md", "### Exclude a table"))
 
 
 @flavours(full=BOTH, soak=MYSQL_8_0)

@@ -100,7 +100,7 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     machine, no_password, host = NoCluster(world), {"HOLDFAST_DB_PASSWORD": "wrong"}, world.dir / "spare-host"
     machine.holdfast("--dir", host, "backup", "install", cluster.json("token", "create", "--for", "backup")["token"], "--spare")
     values = {"/var/lib/mysql": new.dir / "data", "14:03:10": utc(second), "s3://backups/binlog": uploads.url}
-    dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("point-in-time-recovery.md", "holdfast restore --into")]
+    dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("recovery.md", "holdfast restore --into")]
     assert "---- recovery target" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
     advice = machine.holdfast("--dir", host, *real, env=no_password).out.splitlines()[-1]
     machine.refused("not_empty", *without_cluster)

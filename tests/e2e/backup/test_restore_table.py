@@ -57,7 +57,7 @@ def test_a_dropped_table_comes_back_with_the_command_that_undo_prints(world):
     before = site.source.content(), site.sql("SHOW CREATE TABLE orders")
     mistake = site.commit("DROP TABLE orders")
 
-    find, restore, rename = printed("point-in-time-recovery.md", "## Restore a dropped table")
+    find, restore, rename = printed("recovery.md", "### Restore a dropped table")
     advised = site.advised_command(mistake)
     assert mistake in site.reader.follow([find]) and advised.line == restore.line.replace("GTID", mistake)
     screen = site.reader.follow([advised])
@@ -98,8 +98,8 @@ def test_a_delete_that_cascades_through_zabbix_is_restored_and_merged(world):
     restored = rows("zabbix_restored")
     assert set(lost) <= set(restored) and [table for table in restored if restored[table] != before[table]] == []
 
-    world.file("plan.sql", printed_file("point-in-time-recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';"))
-    site.reader.follow([each for each in printed("point-in-time-recovery.md", "### Merge lost rows into live tables") if each.prompt])
+    world.file("plan.sql", printed_file("recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';"))
+    site.reader.follow([each for each in printed("recovery.md", "#### Merge lost rows into live tables") if each.prompt])
     assert [table for table, merged in rows("zabbix").items() if merged != expected[table]] == []
 
 
@@ -143,7 +143,7 @@ def test_every_value_and_definition_is_copied_exactly(world):
 
     point = site.commit("CREATE DATABASE recovered")
     site.node.refused("table_unsupported", *site.words("types.orders", "--output", world.dir / "shop.sql"))
-    site.reader.follow(printed("point-in-time-recovery.md", "### Restore several tables"), GTID=point)
+    site.reader.follow(printed("recovery.md", "#### Restore several tables"), GTID=point)
     assert (world.dir / "shop.sql").stat().st_mode & 0o77 == 0
     site.replica.catch_up(source)
     for name, query in queries.items():
@@ -292,6 +292,6 @@ def test_hostile_definitions_do_not_become_the_operators_commands(world):
     shown = world.run(*client, input=re.search(r"(?s)Not created[^\n]*\n(.*)Restored", said)[1], check=False).out
     assert not marker.exists() and "BEFORE INSERT" in shown
 
-    plan = printed_file("point-in-time-recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';").replace("zabbix", "shop")
+    plan = printed_file("recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';").replace("zabbix", "shop")
     merge = world.run(*client, input=plan).out
     assert "`orders`" in merge and "injected" not in merge

@@ -63,7 +63,7 @@ def words(line):
 def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     cluster = world.cluster()
     site = Site(world, cluster, "--hold", "1h")
-    Reader(cluster.any()).follow(printed("change-data-capture.md", "holdfast user set cdc --hold", "holdfast user holds"))
+    Reader(cluster.any()).follow(printed("readers.md", "holdfast user set cdc --hold", "holdfast user holds"))
     site.write(2)
     wait_for(site.places, {None: ("no reader yet", 1)})  # as during a first snapshot
     holds_for(lambda: site.purge() or site.oldest() == 1, 3)
@@ -76,7 +76,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     holds_for(lambda: site.places()[5401] == ("connected", 1) and site.places()[5402][1] <= 2, 14)
     site.set("replica_grace=1")
     wait_for(site.places, {5401: ("connected", left_at), 5402: ("connected", left_at)})
-    cluster.refused("reader_connected", *words(printed_line("change-data-capture.md", "holdfast user release")))
+    cluster.refused("reader_connected", *words(printed_line("readers.md", "holdfast user release")))
 
     slow.kill()
     fast.kill()
@@ -100,7 +100,7 @@ def test_each_reader_keeps_its_place_whatever_the_nodes_do(world):
     wait_for(lambda: site.places()[5402], ("connected", left_at + 1))
     fast.kill()
     site.set("replica_grace=1")
-    cluster.holdfast(*words(printed_line("change-data-capture.md", "holdfast user release")))
+    cluster.holdfast(*words(printed_line("readers.md", "holdfast user release")))
     wait_for(site.oldest, left_at + 1)
     assert list(site.places()) == [5402]
     cluster.holdfast("user", "set", "cdc", "--hold", "off")

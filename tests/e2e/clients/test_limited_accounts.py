@@ -409,7 +409,7 @@ def test_the_command_and_the_guide_name_what_a_server_would_miss(world):
                "SET GLOBAL binlog_format = MIXED")
     add_account(cluster)
     wait_until(lambda: "binlog_format=MIXED" in cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err, 20)
-    query = printed_line("change-data-capture.md", "SELECT CONSTRAINT_SCHEMA")
+    query = printed_line("readers.md", "SELECT CONSTRAINT_SCHEMA")
     assert source.sql(query) == [("shop", "pay", "classified", "audit")]
 
 

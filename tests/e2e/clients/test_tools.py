@@ -1,4 +1,4 @@
-"""A DBA's tools, set up as docs/tools.md says, and pointed at a node by mistake."""
+"""A DBA's tools, set up as docs/readers.md#use-your-dba-tools says, and pointed at a node by mistake."""
 import re
 import shlex
 import threading
@@ -124,11 +124,11 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     need_program("pt-table-checksum")
     desk, source, third = Desk(topology), topology.source, topology.third
     for _ in range(2):
-        desk.run(printed_line("tools.md", "holdfast server list --dsn-table"))
+        desk.run(printed_line("readers.md", "holdfast server list --dsn-table"))
     assert source.value("SELECT COUNT(*) FROM percona.dsns") == 2
-    desk.run(printed_line("tools.md", "pt-table-checksum"))
+    desk.run(printed_line("readers.md", "pt-table-checksum"))
     third.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")
-    assert desk.run(printed_line("tools.md", "pt-table-checksum"), check=False).status == 16  # its bit for a difference
+    assert desk.run(printed_line("readers.md", "pt-table-checksum"), check=False).status == 16  # its bit for a difference
     assert third.value("SELECT COUNT(*) FROM percona.checksums WHERE this_crc <> master_crc") == 1
 
     # With the statistics of the empty table, the tool would copy all rows as one chunk.
@@ -137,7 +137,7 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     with third.connect() as report:
         # The tool waits for its new table to appear on the replicas, so the lag has to begin after that.
         report.sql("LOCK TABLES shop.slow READ")
-        line = printed_line("tools.md", "pt-online-schema-change")
+        line = printed_line("readers.md", "pt-online-schema-change")
         change = world.start(*desk.shell(line + " --chunk-size 100 --sleep 0.3"
                                          " --progress time,1"), log="change.log")
         wait_until(lambda: "Copying approximately" in change.output)
@@ -154,16 +154,16 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
     need_program("pt-heartbeat")
     need_program("jq")
     desk, node, heir = Desk(topology), topology.cluster[2], topology.heir
-    desk.run(printed_line("tools.md", "holdfast server list --dsn-table"))
+    desk.run(printed_line("readers.md", "holdfast server list --dsn-table"))
     desk.run("pt-heartbeat h=db1 -D percona --update --create-table --run-time 1")
     heir.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")  # now only read_only protects the replica
     assert "--master-server-id" in desk.ends_cleanly("pt-heartbeat h=db2 -D percona --check")
-    assert float(desk.run(printed_line("tools.md", "pt-heartbeat")).out) < 100
+    assert float(desk.run(printed_line("readers.md", "pt-heartbeat")).out) < 100
 
     assert "Holdfast node" in desk.ends_cleanly("pt-table-sync --execute --sync-to-master h=db2 --databases shop")
     desk.ends_cleanly("pt-table-sync --execute --no-check-slave h=db1,D=shop,t=orders h=db2", db1=node)
     desk.ends_cleanly("pt-heartbeat h=db1 -D percona --update --run-time 1", db1=node)
-    desk.ends_cleanly(printed_line("tools.md", "pt-table-checksum"), db1=node)
+    desk.ends_cleanly(printed_line("readers.md", "pt-table-checksum"), db1=node)
     desk.ends_cleanly("pt-table-checksum h=db1 --no-check-binlog-format", db1=node)
     desk.ends_cleanly("pt-online-schema-change h=db1,D=shop,t=orders --alter 'ADD a INT' --execute", db1=node)
     assert heir.value("SELECT COUNT(*) FROM shop.orders") == 3000
@@ -176,10 +176,10 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
 def test_mydumper_dumps_a_replica_and_fails_at_a_node(world, topology):
     need_program("mydumper")
     desk = Desk(topology)
-    desk.run(printed_line("tools.md", "mydumper"))
+    desk.run(printed_line("readers.md", "mydumper"))
     assert "(2999,2999)" in (world.dir / "desk/dump/shop.orders.sql").read_text()
     assert topology.source.gtids() in (world.dir / "desk/dump/metadata").read_text()
-    desk.ends_cleanly(printed_line("tools.md", "mydumper") + "2", db2=desk.node)
+    desk.ends_cleanly(printed_line("readers.md", "mydumper") + "2", db2=desk.node)
     desk.ends_cleanly("mydumper --host db2 --no-locks --outputdir dump3", db2=desk.node)
 
 
@@ -215,7 +215,7 @@ def test_a_node_answers_what_orchestrator_decides_by(world):
     source.add_user("follower")
     cluster.follow(source)
     cluster.wait_variable("source_phase", "streaming")
-    node.holdfast(*printed_line("tools.md", "holdfast user add orchestrator").split()[1:], input=PASSWORD)
+    node.holdfast(*printed_line("readers.md", "holdfast user add orchestrator").split()[1:], input=PASSWORD)
 
     with node.connect(user="orchestrator", password=PASSWORD) as session:
         assert not session.sql("show variables like 'maxscale%'")
@@ -233,7 +233,7 @@ def test_gh_ost_migrates_under_load_and_obeys_the_throttle(world):
     world.env["PATH"] += f":{need_go_package('github.com/github/gh-ost/go/cmd/gh-ost@v1.1.10')}"
     topology = Topology(world, gates=True, options=["--performance-schema=ON"]).prepare()  # for a safe cut-over
     desk, source, third = Desk(topology, role="monitor"), topology.source, topology.third
-    line = printed_line("tools.md", "gh-ost")
+    line = printed_line("readers.md", "gh-ost")
     line += f" --serve-socket-file {world.dir}/gh-ost.sock"
     inserted, migrated = [], threading.Event()
 

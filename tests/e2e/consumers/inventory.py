@@ -19,7 +19,7 @@ READER = "debezium@'127.0.0.1'"  # the account of the guide
 
 def add_reader_account(cluster, source, host="127.0.0.1"):
     """`host` is the address of both the nodes and the reader."""
-    commands = printed("change-data-capture.md", "# Set up change data capture")
+    commands = printed("readers.md", "## Set up change data capture")
     if source.flavour == "mysql-5.7":
         commands = [each._replace(line=each.line.replace("FLUSH_TABLES", "RELOAD")) for each in commands]
     Reader(cluster.any(), {"10.0.1.%": host, "10.0.2.7": host}).follow(commands, source)

@@ -15,7 +15,7 @@ VERSION, LOGGER = "3.7.1.Final", "org.slf4j:slf4j-simple:2.0.20"
 
 
 def guide_properties(at, is_mariadb=False):
-    text = printed_file("change-data-capture.md", "connector.class=io.debezium.connector.mysql.MySqlConnector")
+    text = printed_file("readers.md", "connector.class=io.debezium.connector.mysql.MySqlConnector")
     text = text.replace("node1", at.host).replace("3307", str(at.port))
     return text.replace("mysql.MySqlConnector", "mariadb.MariaDbConnector") if is_mariadb else text
 
@@ -144,7 +144,7 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
     """A chunk from a replica that is behind the stream would overwrite newer rows with older ones."""
     topology = Topology(world, config=ZONE).prepare()
     debezium, inventory = Debezium(world), Inventory(topology, rows=300).start()
-    more = printed_file("change-data-capture.md", "read.only=true")
+    more = printed_file("readers.md", "read.only=true")
     signals = world.file("signals.txt", "")
     debezium.start(topology.cluster[1], more + "snapshot.mode=no_data\nincremental.snapshot.chunk.size=50\n")
     wait_until(debezium.has_saved_offset_of_stream)
@@ -170,7 +170,7 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
 def test_debezium_returns_soon_after_an_orderly_restart_of_its_node(world):
     topology = Topology(world).prepare()
     debezium, inventory = Debezium(world), Inventory(topology, rows=10)
-    debezium.start(topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+    debezium.start(topology.cluster[1], printed_file("readers.md", "connect.keep.alive.interval.ms=5000"))
     wait_until(lambda: "Connected to binlog" in debezium.process.output)
     debezium.wait_streaming(inventory.start())
     topology.cluster[1].stop()
@@ -182,7 +182,7 @@ def test_debezium_returns_soon_after_an_orderly_restart_of_its_node(world):
 @flavours(soak=BOTH)
 @pytest.mark.timeout(900)
 def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(world):
-    """The control: two readers differ only in their host. README claims what this test shows."""
+    """The control: two readers differ only in their host. docs/readers.md claims what this test shows."""
     topology = Topology(world, gates=True, cables=True, config=ZONE).prepare()
     inventory, old = Inventory(topology).start(), topology.source
     direct, through_node = Debezium(world, "direct").start(old), Debezium(world).start(topology.cluster[1])

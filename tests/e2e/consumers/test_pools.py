@@ -17,7 +17,7 @@ def test_twenty_switchovers_lose_no_commit_and_cause_few_errors(world):
     jars = need_maven("pool", "com.zaxxer:HikariCP:7.1.0", "com.mysql:mysql-connector-j:26.10.0",
                       "org.mariadb.jdbc:mariadb-java-client:3.5.11")
     programs = {"go-sql-driver": [need_go_program(PROGRAMS / "pool.go", "github.com/go-sql-driver/mysql@v1.11.0")]}
-    option = printed_file("routing.md", "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0").strip()
+    option = printed_file("failover.md", "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0").strip()
     for driver in ["mariadb"] if world.flavour.startswith("mariadb") else ["mariadb", "mysql"]:
         programs[f"jdbc:{driver} at its defaults"] = java(jars, PROGRAMS / "Pool.java", driver)
         programs[f"jdbc:{driver}"] = java(jars, option, PROGRAMS / "Pool.java", driver)

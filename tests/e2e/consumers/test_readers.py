@@ -39,7 +39,7 @@ def check_stream(reader, inventory):
 # ---- Flink CDC
 
 def start_flink(world, jars, inventory, *arguments):
-    builder = at_node(printed_file("change-data-capture.md", "MySqlSource.<String>builder()"), inventory)
+    builder = at_node(printed_file("readers.md", "MySqlSource.<String>builder()"), inventory)
     source = world.file("Flink.java", (PROGRAMS / "Flink.java").read_text().replace("= BUILDER", f"= {builder}"))
     world.run("javac", "-nowarn", "-proc:none", "-cp", jars, source)
     return Consumer(world, "flink").launch(*java(f"{jars}:{world.dir}", "-Duser.timezone=GMT+02:00", "Flink", *arguments))
@@ -98,7 +98,7 @@ def need_maxwell():
 def bootstrap_maxwell(world, jars, inventory):
     state = world.server("state", MYSQL_5_7)
     state.add_admin("maxwell")
-    config = at_node(printed_file("change-data-capture.md", "host=db.example.com"), inventory)
+    config = at_node(printed_file("readers.md", "host=db.example.com"), inventory)
     config = world.file("maxwell.properties", config.replace("db.example.com", f"{state.host}\nport={state.port}"))
     maxwell = Consumer(world, "maxwell", from_maxwell).launch(
         need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config)
@@ -127,7 +127,7 @@ def need_canal():
 
 def start_canal(world, jars, inventory):
     inventory.topology.source.sql("FLUSH BINARY LOGS")  # canal cannot parse the empty GTID list of MariaDB's first file
-    config = printed_file("change-data-capture.md", "canal.instance.master.address=node1:3307")
+    config = printed_file("readers.md", "canal.instance.master.address=node1:3307")
     return Consumer(world, "canal").launch(*java(
         jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory))))
 

@@ -1,4 +1,4 @@
-"""The Ansible role, with the inventory of docs/ansible.md, on five machines that boot a real systemd."""
+"""The Ansible role, with the inventory of docs/install.md#ansible, on five machines that boot a real systemd."""
 import re
 import shutil
 
@@ -48,11 +48,11 @@ class Playbook:
 
     def run(self, mode, password=OPS_PASSWORD, error=None):
         """Returns the number of changes."""
-        self.world.file("inventory.ini", re.sub(r"/srv/\S+", self.package, printed_file("ansible.md", "[holdfast_nodes]"))
+        self.world.file("inventory.ini", re.sub(r"/srv/\S+", self.package, printed_file("install.md", "[holdfast_nodes]"))
                         .replace("=protected", f"={mode}"))
         self.world.file("secrets.yml", f"holdfast_db_password: '{password}'\n")
         self.world.note("ansible-playbook:", mode)
-        result = self.world.run("sh", "-c", f"cd {self.world.dir}; {printed_line('ansible.md', 'ansible-playbook')}",
+        result = self.world.run("sh", "-c", f"cd {self.world.dir}; {printed_line('install.md', 'ansible-playbook')}",
                                 env={"LC_ALL": "C.UTF-8"}, check=False, quiet=True, timeout=900)
         self.output += result.text
         self.world.file("ansible.log", self.output)

@@ -1,4 +1,4 @@
-"""The Helm chart and the commands of docs/kubernetes.md, on a real Kubernetes. That page lists what is left out."""
+"""The Helm chart and the commands of docs/install.md#kubernetes, on a real Kubernetes. That page lists what is left out."""
 import base64
 import json
 import shutil
@@ -56,7 +56,7 @@ def check_default_chart_is_admitted(release):
 
 
 def replace_a_volume(release, upgrade):
-    delete, status, replace = printed("kubernetes.md", "## Replace a lost volume")
+    delete, status, replace = printed("install.md", "### Replace a lost volume")
     advice = replace.line.split(" -- ")[1]
     release.add_volume("spare")
     release.type(delete)
@@ -108,11 +108,11 @@ def test_no_commit_is_lost_while_pods_are_deleted_replaced_and_upgraded(world):
     source.add_admin()
     world.ledger.prepare(source)
     release.values["db1"] = f"db1:{source.port}"
-    for command in printed("kubernetes.md", "helm install", "kubectl exec -it shop-0 -- holdfast source protect",
-                           "kubectl exec shop-0 -- holdfast status", "## Metrics"):
+    for command in printed("install.md", "helm install", "kubectl exec -it shop-0 -- holdfast source protect",
+                           "kubectl exec shop-0 -- holdfast status", "### Metrics"):
         release.type(command)
     secret = release.get("secret/shop")["data"]
-    upgrade, wait = printed("kubernetes.md", "## Upgrade")
+    upgrade, wait = printed("install.md", "### Upgrade the chart")
 
     with world.load(source, clients=2, pause=0.05):
         release.kubectl("delete", "pod", PODS[release.json("status")["leader_id"] - 1])
@@ -134,6 +134,6 @@ def test_no_commit_is_lost_while_pods_are_deleted_replaced_and_upgraded(world):
         f"https://{release.get('pod', PODS[release.json('status')['leader_id'] - 1])['status']['podIP']}:8307/metrics",
         quiet=True).out
 
-    for command in printed("kubernetes.md", "## Uninstall"):
+    for command in printed("install.md", "### Uninstall the chart"):
         release.type(command)
     assert release.get("secret/shop")["data"] == secret

@@ -11,8 +11,8 @@ from harness.relaxed import DURABLE, RELAXED, syncs
 
 pytestmark = pytest.mark.background
 
-ENABLE = printed_line("durability.md", "holdfast setting set durability=cluster").split()[1:]
-DISABLE = printed_line("durability.md", "holdfast setting set durability=server").split()[1:]
+ENABLE = printed_line("managed-mode.md", "holdfast setting set durability=cluster").split()[1:]
+DISABLE = printed_line("managed-mode.md", "holdfast setting set durability=server").split()[1:]
 
 
 def shown(topology):

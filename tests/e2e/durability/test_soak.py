@@ -37,7 +37,7 @@ SIZES = {MYSQL: (60, 2000), MYSQL_9_7: (60, 2000), MARIADB: (60, 200)}  # minute
 BACKUPS = 4  # that become due in a run
 HEALING = 600  # seconds in which a server is rebuilt, catches up and is verified, while the clients keep writing
 RESTING = 35  # seconds in which an idle node drops its Raft log and returns its free memory
-# The logs and the clients' tables grow, and so do the files that docs/gate.md says are kept for the operator.
+# The logs and the clients' tables grow, and so do the files that docs/managed-mode.md#the-gate says are kept for the operator.
 EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/inventory/|/\.holdfast/old-|/#innodb")
 
 
@@ -75,7 +75,7 @@ class Application:
         self.debezium.wait_streaming(self.inventory.start(clients=1))
 
     def start_debezium(self):
-        self.debezium.start(self.topology.cluster[1], printed_file("change-data-capture.md", "connect.keep.alive.interval.ms=5000"))
+        self.debezium.start(self.topology.cluster[1], printed_file("readers.md", "connect.keep.alive.interval.ms=5000"))
 
     def supervise_debezium(self):
         """It exits if its node is still unreachable when it reconnects, so the guide asks for a supervisor."""

@@ -197,7 +197,7 @@ def test_a_stalled_reader_of_the_binlog_causes_no_failover(world):
 @flavours(full=MARIADB)
 def test_a_longer_failover_after_outlasts_the_pause_of_a_machine(world):
     topology = under_load(Unattended(world))
-    topology.cluster.holdfast(*printed_line("failover.md", "holdfast setting set failover_after").split()[1:])
+    topology.cluster.holdfast(*printed_line("managed-mode.md", "holdfast setting set failover_after").split()[1:])
     topology.source.pause()
     time.sleep(6)
     topology.source.resume()

@@ -94,7 +94,7 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
     assert replica.is_mariadb or replica.value("SELECT @@server_uuid") not in str(source.gtids())
 
     replica.locally("DELETE FROM hf_load.notes")
-    Reader(topology.cluster.leader(), {"db3": replica}).follow(printed("gate.md", "## Recover from a write on a replica"))
+    Reader(topology.cluster.leader(), {"db3": replica}).follow(printed("managed-mode.md", "### Recover from a write on a replica"))
     assert not replica.closed and topology.state(replica) == "replica"
     topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
     topology.switch(replica)

@@ -20,7 +20,7 @@ NOT_IN_TREE = ("tests/sim/mutant", "tests/sim/service/service", "docs/TIGER_STYL
 
 # The beginnings of the commands that no test takes from their page, and why.
 NOT_TAKEN = {
-    ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs them in a fresh Debian",
+    ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs README's two in a fresh Debian",
     ("dnf install",): "no RHEL is at hand; release/test_packages.py installs the file with rpm",
     ("mkdir b", "../configure", "make "): "they build what the tests run; release/test_source.py runs their equivalents",
     ("podman ",): "they need a registry; the page says that the Containerfile is untested",
@@ -117,13 +117,24 @@ def test_every_command_in_a_sentence_has_its_words_and_options(world):
             if not exists(line)] == []
 
 
-def test_the_index_lists_every_page():
+def test_every_test_that_the_promises_name_exists():
+    def has(files, name):
+        return any(name in file.read_text() for file in files)
+
+    text = (SOURCES / "docs/promises.md").read_text()
+    assert [f"{path}::{name}" for path, name in re.findall(r"`tools/check --\w+ servers/([\w/.]+)(?:::(\w+))?`", text)
+            if not has(SOURCES.glob(f"tests/e2e/{path}"), f"def {name}(" if name else "")] == []
+    assert [f"{program}:{name}" for program, name in re.findall(r"`make check T=(\w+):?(\w*)`", text)
+            if not has(SOURCES.glob(f"tests/unit/**/{program}.*"), name)] == []
+
+
+def test_the_index_lists_every_page_for_users():
     index = SOURCES / "docs/README.md"
-    assert set(SOURCES.glob("docs/**/*.md")) - {target for target, _ in links(index)} == {index}
+    assert set(SOURCES.glob("docs/*.md")) - {target for target, _ in links(index)} == {index}
 
 
 def test_the_navigation_of_the_site_lists_every_page():
-    listed = re.findall(r"(?m)\S+\.md$", (SOURCES / "mkdocs.yml").read_text())
+    listed = re.findall(r"(?m)\S+\.md$", (SOURCES / "mkdocs.yml").read_text().split("\nnav:")[1])
     assert sorted(SOURCES / "docs" / name for name in listed) == sorted(SOURCES.glob("docs/**/*.md"))
 
 

@@ -1,4 +1,4 @@
-"""The commands of the documents as they are printed, from docs/getting-started.md on, on machines that boot a real systemd.
+"""The commands of the documents as they are printed, from docs/install.md on, on machines that boot a real systemd.
 
 At first db1 and db2 run Debian's MariaDB, as a source and its replica. The other machines are empty.
 """
@@ -65,9 +65,14 @@ class Person:
         wait_until(lambda: re.search(pattern, self.machines["node1"].run("holdfast", "status", quiet=True).out))
 
 
+def install_steps():
+    [install] = printed("install.md", "### Debian and Ubuntu")
+    return [install._replace(prompt="all#"), *printed("install.md", "## Create the cluster")]
+
+
 def setup_steps():
-    return printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
-                   "## 3. Create an operator account", "## 4. Protect the source")
+    return [*install_steps(), *printed("protect-a-source.md", "## Prepare the servers"),
+            *printed("managed-mode.md", "## Enable managed mode")]
 
 
 def wire(world, machines, addresses=ADDRESSES):
@@ -96,7 +101,7 @@ def boot_with_replication(machines):
         machine = machines[f"db{number}"]
         machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
             f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\ninnodb_buffer_pool_size = 32M\n"
-            + printed_file("getting-started.md", "log_bin = mysql-bin")))
+            + printed_file("protect-a-source.md", "log_bin = mysql-bin")))
     for machine in machines.values():
         machine.boot()
     db1, db2 = Server(machines["db1"]), Server(machines["db2"])
@@ -135,9 +140,9 @@ def install_alarm_hook(person):
 def watch(person):
     install_alarm_hook(person)
     person.follow(printed("checks.md", "# Server checks", "## Accounts that ignore read_only"))
-    assert "db2:3306" in person.follow(printed("replicas.md", "## Check replication lag"))
-    wait_until(lambda: person.follow(printed("routing.md", "## Other load balancers")).startswith("yes"))
-    throttle = re.search(r"'http:.*'", printed_line("tools.md", "gh-ost"))[0]
+    assert "db2:3306" in person.follow(printed("replicas.md", "### Check replication lag"))
+    wait_until(lambda: person.follow(printed("failover.md", "### Other load balancers")).startswith("yes"))
+    throttle = re.search(r"'http:.*'", printed_line("readers.md", "gh-ost"))[0]
     person.type("node1", f"curl --fail {throttle}")
     add, check = printed("monitoring.md", "# Monitor a cluster")
     person.follow([add])
@@ -145,29 +150,29 @@ def watch(person):
 
 
 def maintain(person):
-    person.follow(printed("many-clusters.md", "# Run several clusters", "## See all clusters"))
-    *drain, undrain = printed("operations.md", "## Reboot a machine")
+    person.follow(printed("operations.md", "## Run several clusters", "### See all clusters"))
+    *drain, undrain = printed("operations.md", "### Reboot a machine")
     person.follow(drain)
     person.wait_status("member_drained")
     person.follow([undrain])
-    person.follow(printed("upgrade.md", "# Upgrade Holdfast") + printed("disk-space.md", "## When the disk fills"))
-    person.follow(printed("operations.md", "## Replace a node"))
+    person.follow(printed("operations.md", "## Upgrade Holdfast") + printed("monitoring.md", "### When the disk fills"))
+    person.follow(printed("operations.md", "### Replace a node"))
 
 
 def switch_and_switch_back(person):
     person.wait_status("failover: +ready")
     person.follow(printed("failover.md", "## Switch over to a replica"))
     person.wait_status("failover: +ready")
-    person.follow(printed("failover.md", "### Rehearse"))
+    person.follow(printed("managed-mode.md", "### Rehearse a failover"))
 
 
 def fail_over_without_the_gate(person, db1, db2):
     """db2 is the source by now, so the names of the page change places."""
     names = {"db1": "db2", "db2": "db1", "gate_7": "gate_2", "gate-7": "gate-2"}
     person.type("node1", "holdfast source unmanage")
-    person.follow(printed("gate.md", "## Remove the gate"), "db2")
-    person.follow(printed("gate.md", "## Reinstall the gate"), values=names)
-    person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"), values=names)
+    person.follow(printed("managed-mode.md", "### Remove the gate"), "db2")
+    person.follow(printed("managed-mode.md", "### Reinstall the gate"), values=names)
+    person.follow(printed("protect-a-source.md", "## Protect it"), values={**names, "db2 db3": "db1"})
     promote, rejoin = printed("failover.md", "## Fail over manually")
     person.type("db2", "systemctl mask mariadb; systemctl kill --signal KILL mariadb")
     person.wait_status("source_unreachable")
@@ -178,7 +183,7 @@ def fail_over_without_the_gate(person, db1, db2):
     wait_for(lambda: db2.value("SELECT COUNT(*) FROM shop.orders", **APP), 3)
 
     person.type("node1", "holdfast token create --for gate")
-    *install, gate = printed("gate.md", "## Without systemd")
+    *install, gate = printed("managed-mode.md", "### Without systemd")
     person.follow(install, "db2")
     assert db2.machine.path(substitute(gate.line, names).split()[2]).exists()  # the server would also start without it
     person.type("db2", "systemctl stop mariadb")
@@ -198,7 +203,7 @@ def lose_the_nodes(person, db1):
 
     node1.cut_power()
     person.type("db1", "systemctl stop mariadb")
-    person.follow(printed("gate.md", "## Start a blocked server", "## Open a server without the nodes"), "db1")
+    person.follow(printed("managed-mode.md", "### Start a blocked server", "### Open a server without the nodes"), "db1")
     db1.sql("INSERT INTO shop.orders VALUES (6)", **APP)
 
 
@@ -274,15 +279,15 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
 def test_configuration_files_by_hand(world):
     machines = {name: Machine(world, name) for name in NODES}
     wire(world, machines)
-    person, (make_secret, *start) = Person(world, machines), printed("manual-setup.md",
-                                                                     "## Write the configuration files")
+    person, (make_secret, *start) = Person(world, machines), printed("install.md",
+                                                                     "### Write the configuration files")
     for machine in machines.values():
         machine.install_holdfast()
         machine.boot()
     person.follow([make_secret])
     for number, (name, machine) in enumerate(machines.items(), 1):
         machine.write("/root/secret", machines["node1"].path("/root/secret").read_text())
-        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("manual-setup.md", "[node]"), {
+        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("install.md", "[node]"), {
             "id = 1": f"id = {number}", "listen = 10.0.0.1": f"listen = {ADDRESSES[name]}"}))
         person.follow(start, name)
     wait_for(lambda: [row["state"] for row in status(machines["node1"])["members"]].count("follower"), 2)
@@ -314,5 +319,5 @@ def test_one_machine_with_and_without_systemd(world):
     assert "127.0.0.1:4308" in person.type("one", "holdfast init --name shop --address 127.0.0.1")
     person.type("one", "systemctl stop holdfast@shop")
 
-    screen = person.follow(printed("manual-setup.md", "## Without systemd"), "one")
+    screen = person.follow(printed("install.md", "### Nodes without systemd"), "one")
     assert len(re.findall(r"127.0.0.1:330[789] +(?:leader|follower)", screen)) == 3

@@ -16,7 +16,7 @@ from harness.machine import Machine
 from harness.release import unstable_debian
 from harness.sql import Session
 
-from .test_getting_started import ADDRESSES, NODES, PAGED, Person, Server, install_alarm_hook, status, wire
+from .test_getting_started import ADDRESSES, NODES, PAGED, Person, Server, install_alarm_hook, install_steps, status, wire
 
 pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(3600)]
 
@@ -66,10 +66,10 @@ class Shop:
                 f"CHANGE MASTER TO MASTER_HOST = 'db1', MASTER_USER = 'ops', MASTER_PASSWORD = '{PASSWORD}', "
                 "MASTER_USE_GTID = slave_pos; START SLAVE")
         wait_until(lambda: db2.sql("SHOW GRANTS FOR app"))
-        self.person.follow(printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster"))
+        self.person.follow(install_steps())
 
     def manage(self):
-        self.person.follow(printed("getting-started.md", "## 4. Protect the source"))
+        self.person.follow(printed("managed-mode.md", "## Enable managed mode"))
         self.wait_ready()
 
     def holdfast(self, *words):
@@ -85,9 +85,9 @@ class Shop:
 
     def upgrade(self, name, line=None):
         """The archive has only one version, but dpkg runs the same scripts to install that one again."""
-        line = line or printed_line("server-maintenance.md", "apt-get install -y --only-upgrade mysql-server")
+        line = line or printed_line("operations.md", "apt-get install -y --only-upgrade mysql-server")
         if not self.is_mysql:
-            line = printed_line("server-maintenance.md", "apt-get install -y --only-upgrade mariadb-server")
+            line = printed_line("operations.md", "apt-get install -y --only-upgrade mariadb-server")
         self.person.type(name, "export DEBIAN_FRONTEND=noninteractive; " +
                          line.replace("--only-upgrade", "--reinstall --no-download"))
 
@@ -104,7 +104,7 @@ class Application:
         self.shop, self.world, self.machine = shop, shop.world, shop.machines["app1"]
         self.allow_ssh()
         self.machine.run("systemctl", "start", "haproxy", "prometheus")
-        commands = printed("routing.md", "## HAProxy") + printed("monitoring.md", "## Prometheus alerts")
+        commands = printed("failover.md", "### HAProxy") + printed("monitoring.md", "## Prometheus alerts")
         assert len(commands) <= 4
         shop.person.follow(commands, values={"monitor1": "app1"})
         wait_until(lambda: self.query('sum(up{job="holdfast"}) == 3') and self.query("holdfast_protected == 1"))
@@ -161,7 +161,7 @@ def switch_over(shop, application, what):
 def patch(shop, application):
     """Each order is tried with each kind of maintenance. Only the wait that the guide asks for comes in between."""
     began = now()
-    for work in (shop.upgrade, lambda name: shop.person.follow(printed("server-maintenance.md", "reboot"), values={"db1": name})):
+    for work in (shop.upgrade, lambda name: shop.person.follow(printed("operations.md", "reboot"), values={"db1": name})):
         for order in (1, -1):
             for name in shop.roles()[::order]:
                 application.start_report()
@@ -233,11 +233,11 @@ def check_crashed_source_starts_only_through_its_unit(shop):
 
 
 def upgrade_without_the_gate(shop):
-    shop.person.follow(printed("getting-started.md", "## Alternative: nothing on the database hosts"))
+    shop.person.follow(printed("protect-a-source.md", "## Protect it"), values={"db2 db3": "db2"})
     assert "package_scripts" in shop.person.type("node1", "holdfast check --db-user ops")
-    _, upgrade = commands = printed("server-maintenance.md", "## Without the gate")[1:]
+    _, upgrade = commands = printed("operations.md", "### Without the gate")[1:]
     for name in DATABASES:
-        shop.machines[name].write("/etc/mysql/conf.d/upgrade.cnf", printed_file("server-maintenance.md", "[mysqld_upgrade]"))
+        shop.machines[name].write("/etc/mysql/conf.d/upgrade.cnf", printed_file("operations.md", "[mysqld_upgrade]"))
         shop.person.follow(commands[:1], values={"db1": name})
         shop.upgrade(name, upgrade.line)
     shop.person.wait_status("^writes: yes\nprotected: yes")
@@ -250,11 +250,11 @@ def test_a_server_that_is_started_outside_its_unit_does_no_harm(world):
     if shop.is_mysql:
         upgrade_without_the_gate(shop)
     shop.manage()
-    shop.person.follow(printed("server-maintenance.md", "holdfast pause 30m"))
+    shop.person.follow(printed("operations.md", "holdfast pause 30m"))
     shop.upgrade("db1")  # it stays the source
     check_direct_start_takes_no_writes(shop, "db1")
     shop.person.wait_status("^writes: yes\nprotected: yes")
-    shop.person.follow(printed("server-maintenance.md", "holdfast pause off"))
+    shop.person.follow(printed("operations.md", "holdfast pause off"))
     shop.wait_ready()
     assert shop.holdfast("history") == []
     shop.check_whole()

@@ -34,7 +34,7 @@ class Site:
 
     def backup_steps(self):
         """They load a backup of db1 into db4. The last one makes it a replica."""
-        return printed("new-replica.md", "### MariaDB") if self.source.is_mariadb else printed("new-replica.md", "### MySQL")
+        return printed("replicas.md", "#### MariaDB") if self.source.is_mariadb else printed("replicas.md", "#### MySQL")
 
     def check_replicates(self, *replicas):
         self.source.sql("INSERT INTO shop.orders SELECT MAX(id) + 1, 'new' FROM shop.orders")
@@ -63,10 +63,10 @@ def test_replicas_are_moved_built_and_rebuilt(site):
     for replica in (db2, db3):
         replica.replicate_from(site.source)
         replica.catch_up(site.source)
-    site.follow(printed("replicas.md", "# Attach replicas"))
-    site.follow(printed("new-replica.md", "## Prepare the server", "# Build a replica"))
+    site.follow(printed("replicas.md", "## Attach replicas"))
+    site.follow(printed("replicas.md", "### Prepare the server", "## Build a replica"))
     db3.locally("DELETE FROM shop.orders")
-    site.follow(printed("new-replica.md", "## Rebuild a server"), db1=db3)
+    site.follow(printed("replicas.md", "### Rebuild a server"), db1=db3)
     site.check_replicates(db2, db3, db4)
 
 
@@ -80,11 +80,11 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
     before, began = source.content(), time.time() - 1
     source.sql("USE shop; UPDATE orders SET status='x'")
 
-    find, show, undo = printed("undo.md", "# Undo a transaction")
+    find, show, undo = printed("recovery.md", "## Undo a transaction")
     gtid = site.follow([find]).splitlines()[-1].split()[2]
     values = {"0-1-9041": gtid, "14:00": utc(began), "14:05": utc(time.time() + 60)}
     assert "'new' -> 'x'" in site.follow([show], **values)
-    searches = printed("undo.md", "## Find the transaction", "## Revert the change")
+    searches = printed("recovery.md", "### Find the transaction", "### Revert the change")
     expected = [gtid, "DROP TABLE", gtid, gtid, gtid, "shop.items", "1000 rows"]
     assert len(searches) == len(expected)
     for search, text in zip(searches, expected):
@@ -96,8 +96,8 @@ def test_a_wrong_update_is_found_shown_and_undone(site):
 @flavours(full=MARIADB)
 def test_accounts_are_made_for_readers(site):
     node = site.node
-    for add in printed("change-data-capture.md", "holdfast user add cdc"):
-        site.follow([add, *printed("change-data-capture.md", "## Compressed events")])
+    for add in printed("readers.md", "holdfast user add cdc"):
+        site.follow([add, *printed("readers.md", "### Compressed events")])
         assert node.sql("SHOW BINARY LOGS", user="cdc", password=PASSWORD)
         node.holdfast("sql", "DROP USER cdc")
 

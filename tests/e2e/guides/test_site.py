@@ -12,6 +12,8 @@ from harness.browser import OPTIONS
 from harness.pages import commands_in
 from harness.programs import need_program
 
+PREVIOUS_RELEASE = (SOURCES / "tests/previous-release").read_text().split()[-1]
+
 
 def build_site(world):
     need_program("mkdocs")
@@ -77,3 +79,13 @@ def test_the_site_is_searchable_and_loads_nothing_from_other_hosts(world):
 
     index = json.loads((site / "search/search_index.json").read_text())
     assert {"emergencies/#commits-hang", "commands/#undo"} <= {entry["location"] for entry in index["docs"]}
+
+
+@pytest.mark.full
+def test_the_addresses_of_the_previous_release_still_lead_to_a_page(world):
+    need_program("git", "-C", SOURCES, "cat-file", "-e", PREVIOUS_RELEASE)
+    site = build_site(world)
+    names = world.run("git", "-C", SOURCES, "ls-tree", "-r", "--name-only", f"{PREVIOUS_RELEASE}:docs").out.split()
+    for name in [name.removesuffix(".md") for name in names if name.endswith(".md") and name != "README.md"]:
+        redirect = re.search(r'http-equiv="refresh" content="0; url=([^"#]*)', (site / name / "index.html").read_text())
+        assert not redirect or "<article" in (site / name / redirect[1] / "index.html").read_text(), name

@@ -56,9 +56,9 @@ def printed_line(page, beginning):
     return command.line
 
 
-def printed_file(page, first_line):
-    """The code block that begins with this line, such as a part of a configuration file."""
-    text = (SOURCES / "docs" / page).read_text()
+def printed_file(page, first_line, heading="# "):
+    """The first code block after the heading that begins with this line, such as a part of a configuration file."""
+    text = (SOURCES / "docs" / page).read_text().split(heading, 1)[1]
     return textwrap.dedent(re.search(rf"\n\n( {{4,}}{re.escape(first_line)}\n(?: {{4}}.*\n)*)", text)[1])
 
 

@@ -484,7 +484,7 @@ def test_an_operator_brings_a_leader_back_to_a_machine_that_was_drained(world):
     first, second, _ = make_clusters(world, "blog", "shop")
     second.holdfast("drain")
     second.holdfast("undrain")
-    first.holdfast(*printed_line("many-clusters.md", "holdfast -C shop member lead").split()[1:])
+    first.holdfast(*printed_line("operations.md", "holdfast -C shop member lead").split()[1:])
     wait_for(lambda: leaders(first), {"blog": 1, "shop": 2})
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gate.test_gate_systemd import GATE_FILES
-from guides.test_getting_started import APP, NODES, Person, boot_with_replication, wire
+from guides.test_getting_started import APP, NODES, Person, boot_with_replication, setup_steps, wire
 from harness import SOURCES, printed, wait_for, wait_until
 from harness.machine import Machine
 from harness.release import VERSION, clean_root, released
@@ -88,8 +88,7 @@ def test_each_format_installs_upgrades_fails_over_and_uninstalls(world, suite):
     person, db1, db2 = start_machines(world, suite)
     for name, kind in FORMATS.items():
         install(person, name, kind, released("work").parent)
-    person.follow(printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
-                          "## 3. Create an operator account", "## 4. Protect the source")[1:])
+    person.follow(setup_steps()[1:])
     person.wait_status("failover: +ready")
     for kind in FILES:
         world.run(SOURCES / "packaging/package", kind, released("work/amd64/tree"), f"{VERSION}.1", "amd64", world.dir)
@@ -105,8 +104,7 @@ def test_the_deb_upgrades_that_of_the_previous_release(world):
     person, db1, db2 = start_machines(world, "bookworm", libraries="libinih1 libisal2 libmicrohttpd12 libuv1")
     for name in FORMATS:
         install(person, name, "deb", previous)
-    person.follow(printed("getting-started.md", "## 1. Install the package", "## 2. Create the cluster",
-                          "## 3. Create an operator account", "## 4. Protect the source")[1:])
+    person.follow(setup_steps()[1:])
     person.wait_status("failover: +ready")
     upgrade(person, dict.fromkeys(FORMATS, "deb"), released("work").parent)
     fail_over(person, db1, db2)

@@ -184,7 +184,7 @@ def test_a_replica_needs_only_another_host_and_port(world):
     source.sql("INSERT INTO shop.orders VALUES (3, 'lantern'), (4, 'rope'), (5, 'compass')")
     node.wait_files_equal(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 2
-    Reader(node, {"node1": node.host, "3307": node.port}).follow(printed("replicas.md", "## Attach a replica manually"), replica)
+    Reader(node, {"node1": node.host, "3307": node.port}).follow(printed("replicas.md", "### Attach a replica manually"), replica)
     replica.catch_up(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 5 and replica.content() == source.content()
 

@@ -50,7 +50,7 @@ def test_the_key_is_rotated_under_load_and_everything_stays_restorable(world):
 
     with world.load(source):
         began = now()
-        Reader(cluster[1], {"/root/archive-2027.key": first}).follow(printed("archive.md", "## Rotate the key"))
+        Reader(cluster[1], {"/root/archive-2027.key": first}).follow(printed("backups.md", "### Rotate the key"))
         before = set(uploads.keys())
         source.sql("FLUSH BINARY LOGS")
         uploads.wait_progress()

@@ -244,7 +244,7 @@ def test_a_replica_that_is_stopped_keeps_its_password_and_is_listed(world):
     stopped.sql("START REPLICA")
     shop.topology.source.sql("CREATE DATABASE later")
     stopped.catch_up(shop.topology.source)
-    Reader(shop.cluster.leader()).follow(printed("upgrade.md", "holdfast rotate accounts"))
+    Reader(shop.cluster.leader()).follow(printed("operations.md", "holdfast rotate accounts"))
     assert not shop.old_secrets()
     shop.topology.source.sql("DROP DATABASE later")
     shop.topology.check_all_equal()

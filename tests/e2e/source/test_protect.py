@@ -489,7 +489,7 @@ def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
     site.take_the_way_out(commit)
 
 
-# ---- the commands of docs/protect-a-source.md, docs/emergencies.md and docs/uninstall.md
+# ---- the commands of docs/protect-a-source.md, docs/emergencies.md and docs/operations.md#remove-holdfast
 
 
 def lock_out_and_kill(site, user):
@@ -508,7 +508,7 @@ def lock_out_and_kill(site, user):
 
 def leave(site, remove_gate=lambda: None):
     """Follows "Leaving Holdfast". Returns what the release has printed."""
-    _move, release, *others, persisted = printed("uninstall.md", "# Remove Holdfast")
+    _move, release, *others, persisted = printed("operations.md", "## Remove Holdfast")
     reader = Reader(site.node)
     said = reader.follow([release])
     remove_gate()
@@ -552,7 +552,7 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
 @flavours(full=BOTH)
 def test_a_busy_shop_leaves_managed_mode(world, topology):
     source, *replicas = topology.servers
-    move, release, accounts, persisted = printed("uninstall.md", "holdfast replica move", "holdfast source release",
+    move, release, accounts, persisted = printed("operations.md", "holdfast replica move", "holdfast source release",
                                                  "SELECT CONCAT('DROP", "SELECT CONCAT('RESET")
     reader = Reader(topology.cluster.any(), {"db2": replicas[0], "db3": replicas[1]})
     with world.load(source, pause=0.02):

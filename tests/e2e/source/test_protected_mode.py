@@ -107,7 +107,7 @@ class Shop:
 
 def try_it(shop):
     db1, db2 = shop.db1, shop.db2
-    shop.follow(printed("getting-started.md", "## 2. Create the cluster"))
+    shop.follow(printed("install.md", "## Create the cluster"))
     create, grant, *commands = printed("protect-a-source.md", "## Try it first")
     db1.sql((create.line + grant.line).replace("10.0.0.%", "10.77.%"))
     shop.follow(commands)
@@ -139,10 +139,10 @@ def protect_it(shop):
 
 
 def change_members(shop):
-    shop.obey(shop.follow(printed("operations.md", "## Add or remove a node")), "holdfast source")
+    shop.obey(shop.follow(printed("operations.md", "### Add or remove a node")), "holdfast source")
     shop.wait_whole()
 
-    replace, token, _stop, _remove, join = printed("operations.md", "## Replace a node")
+    replace, token, _stop, _remove, join = printed("operations.md", "### Replace a node")
     shop.type("holdfast replica move db2 --via NODE2 --db-user ops".replace("NODE2", shop.nodes["node2"].address))
     shop.typed.pop()  # that only prepares the fault
     lost = shop.nodes["node2"]
@@ -197,7 +197,7 @@ def lose_the_source(shop):
 
 def leave(shop, source):
     replicas = [server for server in shop.servers if server is not source]
-    move, release, accounts, persisted = printed("uninstall.md", "holdfast replica move", "holdfast source release",
+    move, release, accounts, persisted = printed("operations.md", "holdfast replica move", "holdfast source release",
                                                  "SELECT CONCAT('DROP", "SELECT CONCAT('RESET")
     shop.follow([move, release], db2=replicas[0], db3=replicas[1])
     for server in shop.servers:

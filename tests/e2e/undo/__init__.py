@@ -1,4 +1,4 @@
-"""What the tests of `holdfast undo` share. It follows docs/undo.md, and knows nothing of the command's code.
+"""What the tests of `holdfast undo` share. It follows docs/recovery.md#undo-a-transaction, and knows nothing of the command's code.
 
 site.py     a source, one node and a replica, and the command
 schema.py   random tables and values

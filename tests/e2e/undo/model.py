@@ -1,4 +1,4 @@
-"""What docs/undo.md says that an undo does. The model sees snapshots and statements, never a binlog.
+"""What docs/recovery.md#undo-a-transaction says that an undo does. The model sees snapshots and statements, never a binlog.
 
 1. The changes of the mistake are joined into one Row for each row that they touched.
 2. Each Row is compared with the present snapshot: it is done, a conflict, or to be restored.

@@ -53,7 +53,7 @@ class Site:
         return report
 
     def run_script(self, script, **options):
-        """Runs the output of --sql as docs/undo.md says, with the server's own client."""
+        """Runs the output of --sql as docs/recovery.md#undo-a-transaction says, with the server's own client."""
         return self.world.run(self.source.bin / "mysql", "--no-defaults", "-u", "root", "-S", self.source.socket,
                               input=script, **options)
 

@@ -1,4 +1,4 @@
-"""`holdfast undo`, case by case, as docs/undo.md describes it. test_undo_histories.py has the random cases."""
+"""`holdfast undo`, case by case, as docs/recovery.md#undo-a-transaction describes it. test_undo_histories.py has the random cases."""
 import contextlib
 import json
 import os
@@ -857,7 +857,7 @@ def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
 # ---- accounts and servers
 
 def printed_grants(shop):
-    """The GRANTs of docs/undo.md for this server."""
+    """The GRANTs of docs/recovery.md#undo-a-transaction for this server."""
     grants = [line for _, line in printed("accounts.md", "## Privileges for undo")]
     text = "".join(grants[2:] if shop.is_mariadb else grants[:2])
     return text.replace("REPLICATION_APPLIER", "SUPER") if shop.flavour == MYSQL_5_7 else text

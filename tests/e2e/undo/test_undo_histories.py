@@ -1,4 +1,4 @@
-"""Random histories: `holdfast undo` does exactly what an independent model of docs/undo.md predicts.
+"""Random histories: `holdfast undo` does exactly what an independent model of docs/recovery.md#undo-a-transaction predicts.
 
 A history that fails is printed as SQL. HOLDFAST_SEED=7 plays that history alone, and HOLDFAST_SEED=100-199 these.
 """

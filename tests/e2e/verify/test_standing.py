@@ -181,10 +181,10 @@ def test_backups_continue_after_a_replica_with_an_account_of_its_own_was_promote
 def test_the_guide_and_the_limits_of_a_waiver(topology):
     source, heir, third = topology.servers
     reader = Reader(topology.cluster[1], {"db2": heir})
-    reader.follow(printed("verify.md", "## Verify continuously"))
+    reader.follow(printed("replicas.md", "### Verify continuously"))
     topology.set("verify_rate=0")
     create_shop(topology)
-    reader.follow(printed("verify.md", "# Verify replicas"))
+    reader.follow(printed("replicas.md", "## Verify replicas"))
 
     drift(heir)
     heir.locally("CREATE USER intruder")
@@ -196,7 +196,7 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
     verify(topology, heir, "--table", "shop.cache")
     assert listed(topology, heir, "differences") == "`shop`.`orders`"
     assert "no table matches" in verify(topology, heir, "--table", "shop.odrers").text
-    reader.follow(printed("verify.md", "## Repair a difference"))
+    reader.follow(printed("replicas.md", "### Repair a difference"))
     assert listed(topology, heir) == "verified"
 
     for row in 1, 2:
@@ -204,7 +204,7 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
         verify(topology, heir)
         topology.refused("differs", "switchover", heir)
         topology.cluster.refused("loss_not_accepted", "replica", "waive", heir.address)
-        reader.follow(printed("verify.md", "## Accept a difference"))
+        reader.follow(printed("replicas.md", "### Accept a difference"))
         assert verify(topology, heir).status == 1 and listed(topology, heir) == "waived"
     topology.cluster.refused("data_differs", "replica", "add", third.address, "--replace",
                              "--from", heir.address, "--db-user", "ops")

@@ -203,11 +203,11 @@ static void the_documents_have_the_profile_and_the_states(void)
 #define STATE_LINE(constant, name, meaning) "| `" name "` | " meaning " |\n"
     LOCAL_BUF(table, PAGE_MAX);
     buf_str(&table, "\n| Check | Requirement |\n|---|---|\n" SERVER_PROFILE(PROFILE_LINE));
-    check_lines("modes.md", "make manual: profile -->\n", "\n<!-- end -->", &table);
+    check_lines("servers.md", "make manual: profile -->\n", "\n<!-- end -->", &table);
     buf_reset(&table);
     buf_str(&table,
             "\n| State | Meaning for the server |\n|---|---|\n" SERVER_STATE_ROWS(STATE_LINE));
-    check_lines("source-changes.md", "make manual: states -->\n", "\n<!-- end -->", &table);
+    check_lines("servers.md", "make manual: states -->\n", "\n<!-- end -->", &table);
 }
 
 static void the_documents_have_the_settings(void)
@@ -275,7 +275,7 @@ static void the_documents_have_the_server_variables(void)
         }
         buf_printf(&table, " | %s | %s | %s |\n", rows[i].value, rows[i].why, rows[i].afterwards);
     }
-    check_lines("modes.md", "make manual: server variables -->\n", "\n<!-- end -->", &table);
+    check_lines("servers.md", "make manual: server variables -->\n", "\n<!-- end -->", &table);
 }
 
 static void only_passing_errors_are_worth_a_retry(void)

@@ -1,5 +1,5 @@
 /* restore.h: `holdfast restore`: rolls a base backup forward to a recovery target in the cluster's
- * log. docs/point-in-time-recovery.md describes the user-visible behaviour. */
+ * log. docs/recovery.md describes the user-visible behaviour. */
 #ifndef HOLDFAST_TOOLS_BACKUP_RESTORE_RESTORE_H
 #define HOLDFAST_TOOLS_BACKUP_RESTORE_RESTORE_H
 

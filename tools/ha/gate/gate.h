@@ -1,5 +1,5 @@
 /* gate.h: the commands that run on the machine of a database server, when it starts and stops.
- * docs/gate.md describes them for operators.
+ * docs/managed-mode.md describes them for operators.
  *
  *     gate.c       before the start: asks the cluster, rewinds, decides
  *     rebuild.c    replaces the data of a server that cannot be rewound

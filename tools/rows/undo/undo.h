@@ -1,4 +1,4 @@
-/* undo.h: `holdfast undo`: reverts committed transactions on the source. docs/undo.md says what
+/* undo.h: `holdfast undo`: reverts committed transactions on the source. docs/recovery.md says what
  * users may expect; undo.c tells how it is done. */
 #ifndef HOLDFAST_TOOLS_ROWS_UNDO_UNDO_H
 #define HOLDFAST_TOOLS_ROWS_UNDO_UNDO_H
