@@ -8,7 +8,7 @@
 #include "node/binlog/log_checks.h"
 #include "node/child/job_health.h"
 #include "node/replicas/errant.h"
-#include "node/replicas/leases.h"
+#include "node/replicas/assignments.h"
 #include "node/replicas/roster.h"
 #include "node/retention/capacity.h"
 #include "node/retention/holds.h"
@@ -27,7 +27,7 @@ void services_open(struct control *control)
     control->roster = roster_new();
     control->retention = retention_new(control);
     control->errant = errant_new(control);
-    control->leases = leases_new(control);
+    control->assignments = assignments_new(control);
     control->accounts = accounts_new();
     control->log_checks = log_checks_new();
     control->problems = problems_new(control);
@@ -54,7 +54,7 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .submit = control_submit,
                                     .judge = control->errant ? errant_replica : NULL,
                                     .judged_left = errant_left,
-                                    .lease = leases_request,
+                                    .assignment = assignments_request,
                                     .feed = services_take_feed,
                                     .audit = audit_trail_access};
     int rv = *serve ? 0 : control_listen(control->loop, control->config, serve, em);
@@ -68,7 +68,7 @@ void services_renew(struct control *control)
     holds_renew(control);
     roster_renew(control);
     errant_renew(control);
-    leases_renew(control->leases);
+    assignments_renew(control->assignments);
     audit_trail_renew(control->audit);
 }
 
@@ -94,7 +94,7 @@ void services_close(struct control *control)
     problems_free(control->problems);
     control->problems = NULL;
     roster_close(control->roster);
-    leases_close(control->leases);
+    assignments_close(control->assignments);
     control->closing = true;
     audit_trail_renew(control->audit); /* reports the lines that it has dropped */
     control_close_requests(control);
@@ -112,7 +112,7 @@ void services_free(struct control *control)
 {
     mem_free(control->log_checks);
     mem_free(control->accounts);
-    leases_free(control->leases);
+    assignments_free(control->assignments);
     errant_free(control->errant);
     mem_free(control->retention);
     mem_free(control->roster);

@@ -48,15 +48,15 @@ struct control {
 
     /* The state of the services (node/services.h). Each is opaque outside the folder that is named
      * here, and node/admin only carries it to the handlers. */
-    struct roster *roster;         /* node/replicas */
-    struct errant *errant;         /* node/replicas; NULL in some tests: no replica is judged */
-    struct leases *leases;         /* node/replicas */
-    struct retention *retention;   /* node/retention */
-    struct accounts *accounts;     /* node/accounts */
-    struct failover *failover;     /* node/failover */
-    struct log_checks *log_checks; /* node/binlog */
-    struct problems *problems;     /* node/status */
-    struct job_health *job_health; /* node/child */
+    struct roster *roster;           /* node/replicas */
+    struct errant *errant;           /* node/replicas; NULL in some tests: no replica is judged */
+    struct assignments *assignments; /* node/replicas */
+    struct retention *retention;     /* node/retention */
+    struct accounts *accounts;       /* node/accounts */
+    struct failover *failover;       /* node/failover */
+    struct log_checks *log_checks;   /* node/binlog */
+    struct problems *problems;       /* node/status */
+    struct job_health *job_health;   /* node/child */
 
     /* The rest is the dispatcher's own state. */
 

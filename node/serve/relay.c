@@ -75,7 +75,7 @@ size_t relay_memory(const struct relay *r)
 void relay_fail(struct relay *r, const char *fmt, ...)
 {
     struct session *s = r->session;
-    char why[LEASE_REASON_SIZE];
+    char why[ASSIGNMENT_REASON_SIZE];
     va_list ap;
     va_start(ap, fmt);
     vsnprintf(why, sizeof why, fmt, ap);
@@ -185,7 +185,7 @@ void relay_drained(struct relay *r)
 static void ask_for_confirmation(struct relay *r)
 {
     r->phase = RELAY_CONFIRMING;
-    relay_link_tell_loop(r, LEASE_CONFIRM);
+    relay_link_tell_loop(r, ASSIGNMENT_CONFIRM);
 }
 
 static void end_wait(struct relay *r)
@@ -356,22 +356,22 @@ void relay_lose_server(struct relay *r, const char *reason)
     }
 }
 
-void relay_answered(struct relay *r, const struct lease_answer *answer)
+void relay_answered(struct relay *r, const struct assignment_answer *answer)
 {
     switch (answer->kind) {
-    case LEASE_GRANTED:
-    case LEASE_REFUSED:
+    case ASSIGNMENT_GRANTED:
+    case ASSIGNMENT_REFUSED:
         CHECK(r->phase == RELAY_LEASING);
-        relay_link_leased(r, answer);
+        relay_link_assigned(r, answer);
         break;
-    case LEASE_CONFIRMED:
+    case ASSIGNMENT_CONFIRMED:
         CHECK(r->phase == RELAY_CONFIRMING);
         if (!link_has_just_failed(r)) {
             (r->route == ROUTE_NODE ? answer_with_position : wait_for_server)(r, answer->held);
         }
         break;
-    case LEASE_REVOKED:
-        /* Before RELAY_IDLE it may concern the lease of an earlier attempt. */
+    case ASSIGNMENT_REVOKED:
+        /* Before RELAY_IDLE it may concern the assignment of an earlier attempt. */
         if (r->phase >= RELAY_IDLE && r->phase <= RELAY_FORWARDING) {
             relay_lose_server(r, answer->reason);
         }

@@ -34,7 +34,7 @@ void relay_abandon(struct relay *relay);
 /* Offers the relay a command. False: the node has to run it. True: the relay has answered, or the
  * session is SESSION_RELAYING until the relay calls session_relayed. */
 bool relay_take_command(struct relay *relay, const struct packet *command);
-void relay_answered(struct relay *relay, const struct lease_answer *answer);
+void relay_answered(struct relay *relay, const struct assignment_answer *answer);
 void relay_drained(struct relay *relay); /* the client has taken all output */
 /* Ends the session, with an error that gives this reason. */
 void relay_fail(struct relay *relay, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

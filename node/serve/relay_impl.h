@@ -16,7 +16,7 @@ enum relay_phase {
     RELAY_LOGIN,    /* logs in there */
     RELAY_CHECKING, /* checks the server and the account */
     RELAY_IDLE,
-    RELAY_CONFIRMING, /* waits for LEASE_CONFIRMED */
+    RELAY_CONFIRMING, /* waits for ASSIGNMENT_CONFIRMED */
     RELAY_ASKING,     /* waits for the answer to a query of its own */
     RELAY_FORWARDING, /* the server runs the client's command */
     /* The session has no server, and never gets one: its driver may rely on what the node has
@@ -31,13 +31,13 @@ struct relay {
     uint8_t charset;
     char db[65];
 
-    struct lease_server server;
+    struct assignment_server server;
     struct seal_key key; /* decrypts the password in server.settings */
     struct client *client;
-    uint32_t thread_id;             /* of the connection on the server */
-    unsigned attempts;              /* servers that were tried */
-    bool is_awaited;                /* relay_free has returned false */
-    char reason[LEASE_REASON_SIZE]; /* why it is RELAY_ALONE */
+    uint32_t thread_id;                  /* of the connection on the server */
+    unsigned attempts;                   /* servers that were tried */
+    bool is_awaited;                     /* relay_free has returned false */
+    char reason[ASSIGNMENT_REASON_SIZE]; /* why it is RELAY_ALONE */
     uint64_t began_at, alone_since;
 
     struct buf command; /* the client's command that is being run */
@@ -59,10 +59,10 @@ struct relay {
 /* ---- relay_link.c ---- */
 
 void relay_link_open(struct relay *relay);
-void relay_link_leased(struct relay *relay, const struct lease_answer *answer);
-/* Closes the connection, returns the lease, and enters RELAY_ALONE. */
-void relay_link_close(struct relay *relay, enum lease_fault fault, const char *reason);
-void relay_link_tell_loop(struct relay *relay, enum lease_verb verb);
+void relay_link_assigned(struct relay *relay, const struct assignment_answer *answer);
+/* Closes the connection, returns the assignment, and enters RELAY_ALONE. */
+void relay_link_close(struct relay *relay, enum assignment_fault fault, const char *reason);
+void relay_link_tell_loop(struct relay *relay, enum assignment_verb verb);
 /* The server's address, for messages. */
 struct relay_address {
     char text[MEMBER_ADDRESS_SIZE];
@@ -73,7 +73,7 @@ struct relay_address relay_address(const struct relay *relay);
 
 /* Takes the next step for relay->command. The phase is RELAY_UNUSED, RELAY_IDLE or RELAY_ALONE. */
 void relay_continue(struct relay *relay);
-/* The connection has failed, or its lease is revoked. */
+/* The connection has failed, or its assignment is revoked. */
 void relay_lose_server(struct relay *relay, const char *reason);
 void relay_hold_dumps(struct relay *relay, bool holds);
 void relay_forwarded(void *relay, const uint8_t *bytes, size_t n);

@@ -1,6 +1,6 @@
 /* relay_link.c: opens and closes a relay's connection to a database server.
  *
- * Happy path: the loop leases a server, and the relay logs in. It checks that this is the right
+ * Happy path: the loop assigns a server, and the relay logs in. It checks that this is the right
  * server, that it is online, and that the account cannot write. Only then does any command of the
  * client go there.
  *
@@ -9,7 +9,7 @@
  *
  * Two things outlast the session. A login is completed, because a server blocks an address whose
  * logins break off. And a running statement is killed over a second connection, because a server
- * may not notice for hours that its client has gone. The lease counts against the quota until
+ * may not notice for hours that its client has gone. The assignment counts against the quota until
  * then. */
 #include "node/serve/relay_impl.h"
 
@@ -35,24 +35,24 @@ struct relay_address relay_address(const struct relay *r)
     return address;
 }
 
-static void send_request(struct relay *r, enum lease_verb verb, enum lease_fault fault)
+static void send_request(struct relay *r, enum assignment_verb verb, enum assignment_fault fault)
 {
     const struct session *s = r->session;
-    struct lease_request request = {
+    struct assignment_request request = {
         .verb = verb, .connection_id = s->sql.connection_id, .fault = fault};
     memcpy(request.user, s->sql.user, sizeof request.user);
     memcpy(request.reason, r->reason, sizeof request.reason);
-    session_note_lease(s->worker, &request);
+    session_note_assignment(s->worker, &request);
 }
 
-void relay_link_tell_loop(struct relay *r, enum lease_verb verb)
+void relay_link_tell_loop(struct relay *r, enum assignment_verb verb)
 {
     send_request(r, verb, FAULT_NONE);
 }
 
 /* ---- closing ---- */
 
-void relay_link_close(struct relay *r, enum lease_fault fault, const char *reason)
+void relay_link_close(struct relay *r, enum assignment_fault fault, const char *reason)
 {
     if (r->phase == RELAY_ALONE) {
         return;
@@ -60,7 +60,7 @@ void relay_link_close(struct relay *r, enum lease_fault fault, const char *reaso
     snprintf(r->reason, sizeof r->reason, "%s", reason);
     (r->session->worker->closing ? client_end : client_free)(&r->client);
     if (r->phase != RELAY_UNUSED) {
-        send_request(r, LEASE_CLOSE, fault);
+        send_request(r, ASSIGNMENT_CLOSE, fault);
     }
     r->phase = RELAY_ALONE;
     r->alone_since = env_now(r->session->env);
@@ -135,15 +135,15 @@ void relay_link_open(struct relay *r)
 {
     r->phase = RELAY_LEASING;
     r->attempts++;
-    relay_link_tell_loop(r, LEASE_OPEN);
+    relay_link_tell_loop(r, ASSIGNMENT_OPEN);
 }
 
 /* Gives up a server to which no command of the client has gone. */
 __attribute__((format(printf, 3, 4))) static void try_other_server(struct relay *r,
-                                                                   enum lease_fault fault,
+                                                                   enum assignment_fault fault,
                                                                    const char *fmt, ...)
 {
-    char why[LEASE_REASON_SIZE];
+    char why[ASSIGNMENT_REASON_SIZE];
     va_list ap;
     va_start(ap, fmt);
     vsnprintf(why, sizeof why, fmt, ap);
@@ -236,7 +236,7 @@ static void link_identity_answered(void *owner, int status, const struct result 
 static void link_logged_in(void *owner)
 {
     struct relay *r = owner;
-    relay_link_tell_loop(r, LEASE_LOGGED_IN);
+    relay_link_tell_loop(r, ASSIGNMENT_LOGGED_IN);
     if (session_is_over(r->session)) {
         relay_link_close(r, FAULT_NONE, "");
         return;
@@ -264,7 +264,7 @@ static void link_failed(void *owner, uint16_t code, const char *why)
     }
 }
 
-void relay_link_leased(struct relay *r, const struct lease_answer *answer)
+void relay_link_assigned(struct relay *r, const struct assignment_answer *answer)
 {
     static const struct client_handler handler = {.ready = link_logged_in,
                                                   .failed = link_failed,
@@ -272,7 +272,7 @@ void relay_link_leased(struct relay *r, const struct lease_answer *answer)
                                                   .drained = relay_command_sent};
     const struct session *s = r->session;
     const struct view *view = s->worker->view;
-    if (answer->kind == LEASE_REFUSED) {
+    if (answer->kind == ASSIGNMENT_REFUSED) {
         relay_link_close(r, FAULT_NONE, answer->reason);
         relay_continue(r);
         return;

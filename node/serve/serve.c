@@ -500,11 +500,11 @@ static void serve_take_note(struct env_msg *msg)
                     env_wall(note->serve->loop));
         break;
     case NOTE_SESSION_ENDED: remove_slot(note->serve, note->replica.connection_id); break;
-    case NOTE_LEASE:
+    case NOTE_ASSIGNMENT:
         if (note->serve->anchor->serve) {
-            note->serve->host.lease(note->serve->host.control, note->lease);
+            note->serve->host.assignment(note->serve->host.control, note->assignment);
         }
-        mem_free(note->lease);
+        mem_free(note->assignment);
         break;
     case NOTE_FEED:
         if (note->serve->anchor->serve && note->serve->host.feed) {
@@ -576,11 +576,12 @@ void serve_kill_query(struct serve *serve, uint32_t connection_id)
     end_session(serve, connection_id, END_QUERY_KILLED);
 }
 
-void serve_answer_lease(struct serve *serve, uint32_t connection_id,
-                        const struct lease_answer *answer)
+void serve_answer_assignment(struct serve *serve, uint32_t connection_id,
+                             const struct assignment_answer *answer)
 {
-    order_worker(serve, ORDER(.kind = ORDER_LEASE, .connection_id = connection_id,
-                              .lease = mem_dup(answer, sizeof *answer), .gtids = answer->held));
+    order_worker(serve,
+                 ORDER(.kind = ORDER_ASSIGNMENT, .connection_id = connection_id,
+                       .assignment = mem_dup(answer, sizeof *answer), .gtids = answer->held));
 }
 
 void serve_each_replica(struct serve *serve,

@@ -8,7 +8,7 @@
 #ifndef HOLDFAST_NODE_SERVE_SERVE_H
 #define HOLDFAST_NODE_SERVE_SERVE_H
 
-#include "node/serve/lease.h"
+#include "node/serve/assignment.h"
 #include "node/serve/refused.h"
 #include "node/source/feeds.h"
 #include "node/sql/sql_session.h"
@@ -88,8 +88,8 @@ struct serve_host {
                   struct gtid_set *ahead);
     /* Called when a dump ends, whether or not judge() was called for it. */
     void (*judged_left)(struct control *control, uint32_t connection_id);
-    /* Takes a relay's request. The answer comes with serve_answer_lease. */
-    void (*lease)(struct control *control, const struct lease_request *request);
+    /* Takes a relay's request. The answer comes with serve_answer_assignment. */
+    void (*assignment)(struct control *control, const struct assignment_request *request);
     /* Takes over the connection of a guard. May be NULL. */
     void (*feed)(struct control *control, const struct feed_request *request);
     /* Called when a client that is no replica begins to read the binlog. May be NULL. */
@@ -129,8 +129,8 @@ void serve_kill(struct serve *serve, uint32_t connection_id);
 /* Ends the connection if a database server is running its statement. Others cannot be stopped. */
 void serve_kill_query(struct serve *serve, uint32_t connection_id);
 /* Copies the answer, and takes its GTID set. */
-void serve_answer_lease(struct serve *serve, uint32_t connection_id,
-                        const struct lease_answer *answer);
+void serve_answer_assignment(struct serve *serve, uint32_t connection_id,
+                             const struct assignment_answer *answer);
 /* The answer to judge() of struct serve_host. `gtids`: with SERVE_ERRANT, the transactions that no
  * other server has; otherwise NULL. The function frees them. */
 void serve_judge(struct serve *serve, uint32_t connection_id, enum serve_verdict verdict,

@@ -146,7 +146,7 @@ struct session_name session_name(const struct session *session);
 /* Sends the loop a note (worker.h). Takes `ahead`. */
 void session_note(struct worker *worker, enum serve_note_kind kind, const struct serve_replica *who,
                   struct gtid_set *ahead);
-void session_note_lease(struct worker *worker, const struct lease_request *request);
+void session_note_assignment(struct worker *worker, const struct assignment_request *request);
 /* Tells the audit trail what the client reads, or what it has tried without the privilege. */
 void session_note_access(const struct session *session, const char *text, bool is_refused);
 

@@ -45,10 +45,11 @@ void session_note(struct worker *w, enum serve_note_kind kind, const struct serv
     env_post(w->loop, &n->msg);
 }
 
-void session_note_lease(struct worker *w, const struct lease_request *request)
+void session_note_assignment(struct worker *w, const struct assignment_request *request)
 {
     struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
-                                   .kind = NOTE_LEASE, .lease = mem_dup(request, sizeof *request));
+                                   .kind = NOTE_ASSIGNMENT,
+                                   .assignment = mem_dup(request, sizeof *request));
     env_post(w->loop, &n->msg);
 }
 

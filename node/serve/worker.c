@@ -180,14 +180,14 @@ static void run_order(struct env_msg *msg)
             dump_current(dump, o->how);
         }
         break;
-    case ORDER_LEASE:
+    case ORDER_ASSIGNMENT:
         if (session && !session_is_over(session) && session->relay) {
-            relay_answered(session->relay, o->lease);
+            relay_answered(session->relay, o->assignment);
         }
         break;
     case ORDER_CLOSE: begin_closing(w); break;
     }
-    mem_free(o->lease);
+    mem_free(o->assignment);
     gtid_set_free(o->gtids);
     mem_free(o);
 }

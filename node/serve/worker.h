@@ -92,7 +92,7 @@ enum order_kind {
     ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `how` is 0 or an error */
     ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `gtids` */
     ORDER_JUDGE,       /* the answer to NOTE_DUMP_AHEAD: `verdict`; for SERVE_ERRANT also `gtids` */
-    ORDER_LEASE,       /* `lease`, for the session's relay; `gtids` is the set in it */
+    ORDER_ASSIGNMENT,  /* `assignment`, for the session's relay; `gtids` is the set in it */
     ORDER_CLOSE
 };
 
@@ -108,7 +108,7 @@ struct order {
     struct reply reply;
     enum serve_verdict verdict;
     struct gtid_set *gtids;
-    struct lease_answer *lease;
+    struct assignment_answer *assignment;
 };
 
 #define ORDER(...) (&(struct order){__VA_ARGS__})
@@ -137,7 +137,7 @@ enum serve_note_kind {
     NOTE_SESSION_BEGINS, /* a client has logged in */
     NOTE_SESSION_ENDED,
     NOTE_LOGIN_REFUSED, /* a login with an account for replicas was refused */
-    NOTE_LEASE,
+    NOTE_ASSIGNMENT,
     NOTE_FEED, /* a guard's connection moves to the loop */
     /* for the audit trail */
     NOTE_READ,
@@ -148,11 +148,11 @@ struct serve_note {
     struct env_msg msg;
     struct serve *serve;
     enum serve_note_kind kind;
-    struct serve_replica replica; /* connection_id is always set */
-    struct gtid_set *ahead;       /* only for NOTE_DUMP_AHEAD; the loop frees the set */
-    struct lease_request *lease;  /* only for NOTE_LEASE; the loop frees it */
-    struct feed_request *feed;    /* only for NOTE_FEED; the loop frees it */
-    struct audit_note *access;    /* for the audit trail: an author and a text; the loop frees it */
+    struct serve_replica replica;          /* connection_id is always set */
+    struct gtid_set *ahead;                /* only for NOTE_DUMP_AHEAD; the loop frees the set */
+    struct assignment_request *assignment; /* only for NOTE_ASSIGNMENT; the loop frees it */
+    struct feed_request *feed;             /* only for NOTE_FEED; the loop frees it */
+    struct audit_note *access; /* for the audit trail: an author and a text; the loop frees it */
 };
 
 /* ---- for sessions, on the worker ---- */

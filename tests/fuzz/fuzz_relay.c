@@ -5,7 +5,7 @@
  * or hangs up. The loop grants, refuses, confirms and revokes. Time passes, and the node ends.
  *
  * Properties: the server gets no command that could change it. The data that waits for the client
- * is bounded. Each lease is closed, and when the client has gone, nothing is left. */
+ * is bounded. Each assignment is closed, and when the client has gone, nothing is left. */
 #include "node/serve/relay_route.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/wire/result.h"
@@ -30,37 +30,38 @@ static struct server {
 
 static struct {
     bool is_open, is_asked;
-    enum lease_verb verb; /* the question that has no answer yet */
-} lease;
+    enum assignment_verb verb; /* the question that has no answer yet */
+} assignment;
 
 /* ---- the loop ---- */
 
-static void take_lease_request(struct control *control, const struct lease_request *request)
+static void take_assignment_request(struct control *control,
+                                    const struct assignment_request *request)
 {
     (void)control;
-    MUST(request->verb == LEASE_OPEN ? !lease.is_open : lease.is_open);
-    lease.is_open = request->verb != LEASE_CLOSE;
-    lease.is_asked = request->verb == LEASE_OPEN || request->verb == LEASE_CONFIRM;
-    lease.verb = request->verb;
+    MUST(request->verb == ASSIGNMENT_OPEN ? !assignment.is_open : assignment.is_open);
+    assignment.is_open = request->verb != ASSIGNMENT_CLOSE;
+    assignment.is_asked = request->verb == ASSIGNMENT_OPEN || request->verb == ASSIGNMENT_CONFIRM;
+    assignment.verb = request->verb;
 }
 
-static void answer_lease(unsigned how)
+static void answer_assignment(unsigned how)
 {
     static const char HELD[] = "00000000-0000-0000-0000-000000000000:1-4";
-    struct lease_answer answer = {.kind = LEASE_REVOKED};
-    if (lease.is_asked && lease.verb == LEASE_OPEN) {
-        answer.kind = how == 1 ? LEASE_REFUSED : LEASE_GRANTED;
+    struct assignment_answer answer = {.kind = ASSIGNMENT_REVOKED};
+    if (assignment.is_asked && assignment.verb == ASSIGNMENT_OPEN) {
+        answer.kind = how == 1 ? ASSIGNMENT_REFUSED : ASSIGNMENT_GRANTED;
         answer.server =
-            (struct lease_server){.server_id = 1,
-                                  .settings = {.ssl_mode = "DISABLED", .compression = "none"},
-                                  .is_source = how & 2};
-    } else if (lease.is_asked && how != 1) {
-        answer.kind = LEASE_CONFIRMED;
+            (struct assignment_server){.server_id = 1,
+                                       .settings = {.ssl_mode = "DISABLED", .compression = "none"},
+                                       .is_source = how & 2};
+    } else if (assignment.is_asked && how != 1) {
+        answer.kind = ASSIGNMENT_CONFIRMED;
         answer.held = gtid_set_new(FLAVOUR_MYSQL);
         MUST(gtid_set_parse(answer.held, HELD, strlen(HELD), NULL) == 0);
     }
-    lease.is_asked = false;
-    serve_answer_lease(rig.serve, 1, &answer);
+    assignment.is_asked = false;
+    serve_answer_assignment(rig.serve, 1, &answer);
 }
 
 /* ---- the server ---- */
@@ -179,8 +180,8 @@ static void server_respond(unsigned how)
 /* Lets the loop or the server do what the relay is waiting for. */
 static void take_next_turn(unsigned how)
 {
-    if (lease.is_asked && !rig.closing) {
-        answer_lease(how);
+    if (assignment.is_asked && !rig.closing) {
+        answer_assignment(how);
     } else if (server.peer) {
         if (server.command.len) {
             server_respond(how);
@@ -229,7 +230,8 @@ static void run_step(struct cur *in, unsigned flags)
         case STOP_READING: memory_peer_reads(rig.peer, n % EVENTS == READ); break;
         case PASS: memory_pass(rig.env, (uint64_t)n * n * ENV_MS); break;
         case REVOKE:
-            serve_answer_lease(rig.serve, 1, &(struct lease_answer){.kind = LEASE_REVOKED});
+            serve_answer_assignment(rig.serve, 1,
+                                    &(struct assignment_answer){.kind = ASSIGNMENT_REVOKED});
             break;
         case KILL: serve_kill_query(rig.serve, 1); break;
         case ACCOUNTS: serve_publish(rig.serve, view); break;
@@ -244,9 +246,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cur in = cur_of(data, size);
     unsigned flags = cur_u8(&in) & MARIADB;
-    memset(&lease, 0, sizeof lease);
+    memset(&assignment, 0, sizeof assignment);
     server_hang_up();
-    start_node(flags, take_lease_request);
+    start_node(flags, take_assignment_request);
     rig.peer = memory_dial(rig.env, &(struct env_peer){.text = "10.0.0.7:1", .host = "10.0.0.7"});
     log_client_in(false);
     for (int i = 0; i < STEPS_MAX && cur_left(&in); i++) {
@@ -261,7 +263,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         memory_pass(rig.env, ENV_S);
     }
     settle();
-    MUST(rig.closing || !lease.is_open);
+    MUST(rig.closing || !assignment.is_open);
     stop_node();
     return 0;
 }

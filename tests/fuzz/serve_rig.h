@@ -37,7 +37,7 @@ static struct rig {
     struct memory_peer *peer;
     struct wire *in; /* reads what the client was sent */
     /* If this is set, the accounts have the relay. */
-    void (*lease)(struct control *control, const struct lease_request *request);
+    void (*assignment)(struct control *control, const struct assignment_request *request);
     unsigned asked;
     bool closing, serve_closed, store_closed;
 } rig;
@@ -130,7 +130,7 @@ static struct view *make_node_view(unsigned flags, size_t n_users)
         snprintf(v->users[i].host, sizeof v->users[i].host, "%%");
         v->users[i].roles = i == 0 ? ROLE_REPLICA | ROLE_MONITOR : ROLE_MONITOR;
         account_secret_set(&v->users[i].secret, "secret", 6);
-        v->users[i].relay = (struct account_relay){.is_on = rig.lease != NULL,
+        v->users[i].relay = (struct account_relay){.is_on = rig.assignment != NULL,
                                                    .password = "secret"};
     }
     return v;
@@ -142,11 +142,11 @@ static void set_flag(void *arg)
 }
 
 static void start_node(unsigned flags,
-                       void (*lease)(struct control *, const struct lease_request *))
+                       void (*assignment)(struct control *, const struct assignment_request *))
 {
     struct errmsg em = {""};
     memset(&rig, 0, sizeof rig);
-    rig.lease = lease;
+    rig.assignment = assignment;
     rig.env = memory_env_new();
     rig.env->level = ENV_ERROR;
     rig.config.workers = 1;
@@ -165,7 +165,7 @@ static void start_node(unsigned flags,
                               .answer = sql_finish_on_worker,
                               .prepare = sql_prepare,
                               .submit = control_submit,
-                              .lease = lease};
+                              .assignment = assignment};
     MUST(control_listen(rig.env, &rig.config, &rig.serve, &em) == 0);
     MUST(serve_open(&host, rig.store, rig.view, &rig.serve, &em) == 0);
     serve_set_limits(rig.serve, &(struct serve_limits){.queue_each = QUEUE});

@@ -1,15 +1,16 @@
-/* leases.c: chooses the database server for a relay, and counts the connections and the failures.
+/* assignments.c: chooses the database server for a relay, and counts the connections and the
+ * failures.
  *
  * Happy path: a relay gets the best of the servers whose rows can be trusted. Replicas that are no
  * candidates come first, because a lock delays the applier, and so a failover. The source is used
- * only if the cluster knows no replica, because even an open transaction can stop its writes. A
- * lease is revoked when a source change begins, or when its server becomes suspect.
+ * only if the cluster knows no replica, because even an open transaction can stop its writes. An
+ * assignment is revoked when a source change begins, or when its server becomes suspect.
  *
  * Failure modes: a server that has failed is left alone for a moment, and then comes after all
  * others for a while. A server blocks an address after max_connect_errors logins in a row have
  * broken off, 100 by default. So after BROKEN_OFF_MAX such logins, the pause doubles with each
  * further one, and the count never gets that far. */
-#include "node/replicas/leases.h"
+#include "node/replicas/assignments.h"
 
 #include "node/admin/control.h"
 #include "node/replicas/roster.h"
@@ -29,10 +30,10 @@ enum {
     CONFIRM_TRIES = 10     /* each takes a second at most; together they outlast an election */
 };
 
-struct lease {
+struct assignment {
     uint32_t connection_id, server_id;
     char user[USER_NAME_SIZE];
-    uint64_t change; /* the number of the newest source change when the lease was granted */
+    uint64_t change; /* the number of the newest source change when the assignment was granted */
     bool logged_in;
 };
 
@@ -42,29 +43,29 @@ struct failure {
     uint64_t at;               /* 0: the entry only counts logins */
     unsigned broken_off;       /* logins since the last successful one; only for all accounts */
     uint64_t broke_off_at;
-    char reason[LEASE_REASON_SIZE];
+    char reason[ASSIGNMENT_REASON_SIZE];
 };
 
-struct leases {
+struct assignments {
     struct control *control;
-    struct lease *all;
+    struct assignment *all;
     size_t n;
     struct failure *failures;
     size_t n_failures;
     bool closed;
 };
 
-struct leases *leases_new(struct control *control)
+struct assignments *assignments_new(struct control *control)
 {
-    return MEM_NEW(struct leases, .control = control);
+    return MEM_NEW(struct assignments, .control = control);
 }
 
-void leases_close(struct leases *l)
+void assignments_close(struct assignments *l)
 {
     l->closed = true;
 }
 
-void leases_free(struct leases *l)
+void assignments_free(struct assignments *l)
 {
     if (l) {
         mem_free(l->all);
@@ -73,7 +74,7 @@ void leases_free(struct leases *l)
     }
 }
 
-static struct lease *find_lease(const struct leases *l, uint32_t connection_id)
+static struct assignment *find_assignment(const struct assignments *l, uint32_t connection_id)
 {
     for (size_t i = 0; i < l->n; i++) {
         if (l->all[i].connection_id == connection_id) {
@@ -83,7 +84,8 @@ static struct lease *find_lease(const struct leases *l, uint32_t connection_id)
     return NULL;
 }
 
-static struct failure *find_failure(const struct leases *l, uint32_t server_id, const char *user)
+static struct failure *find_failure(const struct assignments *l, uint32_t server_id,
+                                    const char *user)
 {
     for (size_t i = 0; i < l->n_failures; i++) {
         if (l->failures[i].server_id == server_id && !strcmp(l->failures[i].user, user)) {
@@ -139,7 +141,7 @@ static const char *why_behind(const struct control *control, uint32_t server_id)
                                                     : NULL;
 }
 
-static bool may_risk_login(const struct leases *l, uint32_t server_id, uint64_t now)
+static bool may_risk_login(const struct assignments *l, uint32_t server_id, uint64_t now)
 {
     const struct failure *f = find_failure(l, server_id, "");
     unsigned broken_off = f ? f->broken_off : 0, running = 0;
@@ -157,7 +159,7 @@ static bool may_risk_login(const struct leases *l, uint32_t server_id, uint64_t 
 enum rank { RANK_READER, RANK_CANDIDATE, RANK_FAILED, RANK_NONE };
 
 /* With RANK_NONE, appends the reason. */
-static enum rank rank_server(const struct leases *l, const struct record_server *server,
+static enum rank rank_server(const struct assignments *l, const struct record_server *server,
                              const char *user, struct buf *reasons)
 {
     uint32_t id = server->server_id;
@@ -192,12 +194,13 @@ static struct record_server source_record(const struct state *state)
     return source;
 }
 
-static bool choose_server(const struct leases *l, const char *user, struct lease_answer *answer)
+static bool choose_server(const struct assignments *l, const char *user,
+                          struct assignment_answer *answer)
 {
     const struct state *state = cluster_state(l->control->cluster);
     struct record_server source = source_record(state);
     const struct record_server *best = &source, *server;
-    LOCAL_BUF(reasons, SERVERS_MAX * 2 * LEASE_REASON_SIZE);
+    LOCAL_BUF(reasons, SERVERS_MAX * 2 * ASSIGNMENT_REASON_SIZE);
     size_t at = 0;
     bool has_replica = roster_next_replica(l->control, &at);
     enum rank best_rank = has_replica ? RANK_NONE : rank_server(l, &source, user, &reasons);
@@ -208,7 +211,7 @@ static bool choose_server(const struct leases *l, const char *user, struct lease
             best_rank = rank;
         }
     }
-    struct lease_server *to = &answer->server;
+    struct assignment_server *to = &answer->server;
     if (best_rank == RANK_NONE || env_addr_parse(best->address, 0, &to->addr, NULL)) {
         snprintf(answer->reason, sizeof answer->reason, "no database server is usable: %s",
                  buf_cstr(&reasons));
@@ -227,7 +230,7 @@ static bool choose_server(const struct leases *l, const char *user, struct lease
 /* ---- requests ---- */
 
 /* Returns why this account gets no server at all, or NULL. */
-static const char *why_refused(const struct leases *l, const char *user)
+static const char *why_refused(const struct assignments *l, const char *user)
 {
     const struct state *state = cluster_state(l->control->cluster);
     size_t own = 0;
@@ -247,24 +250,25 @@ static const char *why_refused(const struct leases *l, const char *user)
                                                          : NULL;
 }
 
-static void open_lease(struct leases *l, const struct lease_request *request)
+static void open_assignment(struct assignments *l, const struct assignment_request *request)
 {
-    struct lease_answer answer = {.kind = LEASE_REFUSED};
+    struct assignment_answer answer = {.kind = ASSIGNMENT_REFUSED};
     const char *why = why_refused(l, request->user);
     if (why) {
         snprintf(answer.reason, sizeof answer.reason, "%s", why);
     } else if (choose_server(l, request->user, &answer)) {
-        answer.kind = LEASE_GRANTED;
+        answer.kind = ASSIGNMENT_GRANTED;
         l->all = mem_grow(l->all, l->n + 1, sizeof *l->all);
-        l->all[l->n] = (struct lease){.connection_id = request->connection_id,
-                                      .server_id = answer.server.server_id,
-                                      .change = newest_change(cluster_state(l->control->cluster))};
+        l->all[l->n] =
+            (struct assignment){.connection_id = request->connection_id,
+                                .server_id = answer.server.server_id,
+                                .change = newest_change(cluster_state(l->control->cluster))};
         memcpy(l->all[l->n++].user, request->user, sizeof request->user);
     }
-    serve_answer_lease(l->control->serve, request->connection_id, &answer);
+    serve_answer_assignment(l->control->serve, request->connection_id, &answer);
 }
 
-static struct failure *get_failure(struct leases *l, uint32_t server_id, const char *user)
+static struct failure *get_failure(struct assignments *l, uint32_t server_id, const char *user)
 {
     struct failure *f = find_failure(l, server_id, user);
     if (!f) {
@@ -277,95 +281,98 @@ static struct failure *get_failure(struct leases *l, uint32_t server_id, const c
 }
 
 /* A login that has broken off pauses only its own account, but the server counts it for all. */
-static void close_lease(struct leases *l, struct lease *lease, const struct lease_request *request)
+static void close_assignment(struct assignments *l, struct assignment *assignment,
+                             const struct assignment_request *request)
 {
     if (request->fault == FAULT_BROKE_OFF) {
-        struct failure *count = get_failure(l, lease->server_id, "");
+        struct failure *count = get_failure(l, assignment->server_id, "");
         count->broken_off++;
         count->broke_off_at = env_now(l->control->loop);
     }
     if (request->fault != FAULT_NONE) {
-        struct failure *f = get_failure(l, lease->server_id,
-                                        request->fault == FAULT_SERVER ? "" : lease->user);
+        struct failure *f = get_failure(l, assignment->server_id,
+                                        request->fault == FAULT_SERVER ? "" : assignment->user);
         f->at = env_now(l->control->loop);
         memcpy(f->reason, request->reason, sizeof f->reason);
         env_log(l->control->loop, ENV_WARN, "relay cannot use a server user=%s why=\"%s\"",
-                lease->user, f->reason);
+                assignment->user, f->reason);
     }
-    *lease = l->all[--l->n];
+    *assignment = l->all[--l->n];
 }
 
-/* True: the lease has ended, and its relay was told. */
-static bool revoke_if_unfit(const struct leases *l, const struct lease *lease)
+/* True: the assignment has ended, and its relay was told. */
+static bool revoke_if_unfit(const struct assignments *l, const struct assignment *assignment)
 {
     const struct state *state = cluster_state(l->control->cluster);
-    struct lease_answer answer = {.kind = LEASE_REVOKED};
-    const char *why = why_untrusted(l->control, lease->server_id);
-    if (newest_change(state) != lease->change) {
+    struct assignment_answer answer = {.kind = ASSIGNMENT_REVOKED};
+    const char *why = why_untrusted(l->control, assignment->server_id);
+    if (newest_change(state) != assignment->change) {
         snprintf(answer.reason, sizeof answer.reason, "a source change has begun");
     } else if (why) {
         snprintf(answer.reason, sizeof answer.reason, "%s: %s",
-                 servers_name(state, lease->server_id).text, why);
+                 servers_name(state, assignment->server_id).text, why);
     } else {
         return false;
     }
-    serve_answer_lease(l->control->serve, lease->connection_id, &answer);
+    serve_answer_assignment(l->control->serve, assignment->connection_id, &answer);
     return true;
 }
 
 struct confirmation {
-    struct leases *leases;
+    struct assignments *assignments;
     uint32_t connection_id;
     unsigned tries;
 };
 
-static void lease_is_current(void *arg, int status)
+static void assignment_is_current(void *arg, int status)
 {
     struct confirmation *c = arg;
-    struct leases *l = c->leases;
-    const struct lease *lease = l->closed ? NULL : find_lease(l, c->connection_id);
-    if (lease && status && ++c->tries < CONFIRM_TRIES) {
-        cluster_read(l->control->cluster, lease_is_current, c);
+    struct assignments *l = c->assignments;
+    const struct assignment *assignment = l->closed ? NULL : find_assignment(l, c->connection_id);
+    if (assignment && status && ++c->tries < CONFIRM_TRIES) {
+        cluster_read(l->control->cluster, assignment_is_current, c);
         return;
     }
-    if (lease && !revoke_if_unfit(l, lease)) {
+    if (assignment && !revoke_if_unfit(l, assignment)) {
         const struct gtid_set *held = cluster_state(l->control->cluster)->executed;
-        struct lease_answer answer = {
-            .kind = LEASE_REVOKED, .reason = "no majority confirms that this node is up to date"};
+        struct assignment_answer answer = {
+            .kind = ASSIGNMENT_REVOKED,
+            .reason = "no majority confirms that this node is up to date"};
         if (!status && held) {
-            answer = (struct lease_answer){.kind = LEASE_CONFIRMED, .held = gtid_set_copy(held)};
+            answer = (struct assignment_answer){.kind = ASSIGNMENT_CONFIRMED,
+                                                .held = gtid_set_copy(held)};
         }
-        serve_answer_lease(l->control->serve, c->connection_id, &answer);
+        serve_answer_assignment(l->control->serve, c->connection_id, &answer);
     }
     mem_free(c);
 }
 
-void leases_request(struct control *control, const struct lease_request *request)
+void assignments_request(struct control *control, const struct assignment_request *request)
 {
-    struct leases *l = control->leases;
-    struct lease *lease = find_lease(l, request->connection_id);
-    if (l->closed || (!lease && request->verb != LEASE_OPEN)) {
+    struct assignments *l = control->assignments;
+    struct assignment *assignment = find_assignment(l, request->connection_id);
+    if (l->closed || (!assignment && request->verb != ASSIGNMENT_OPEN)) {
         return;
     }
-    struct failure *f = lease ? find_failure(l, lease->server_id, "") : NULL;
+    struct failure *f = assignment ? find_failure(l, assignment->server_id, "") : NULL;
     switch (request->verb) {
-    case LEASE_OPEN: open_lease(l, request); break;
-    case LEASE_LOGGED_IN:
-        lease->logged_in = true;
+    case ASSIGNMENT_OPEN: open_assignment(l, request); break;
+    case ASSIGNMENT_LOGGED_IN:
+        assignment->logged_in = true;
         if (f) {
             f->broken_off = 0; /* the server has reset its count too */
         }
         break;
-    case LEASE_CONFIRM:
-        cluster_read(
-            control->cluster, lease_is_current,
-            MEM_NEW(struct confirmation, .leases = l, .connection_id = request->connection_id));
+    case ASSIGNMENT_CONFIRM:
+        cluster_read(control->cluster, assignment_is_current,
+                     MEM_NEW(struct confirmation, .assignments = l,
+                             .connection_id = request->connection_id));
         break;
-    case LEASE_CLOSE: close_lease(l, lease, request); break;
+    case ASSIGNMENT_CLOSE: close_assignment(l, assignment, request); break;
     }
 }
 
-void leases_renew(struct leases *l)
+void assignments_renew(struct assignments *l)
 {
     uint64_t now = env_now(l->control->loop);
     for (size_t i = 0; i < l->n && !l->closed; i++) {
