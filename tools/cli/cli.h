@@ -207,7 +207,7 @@ int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
 /* After a failed CHECK, in any command. Returns the result of run_abort. */
 bool procedure_abort(const struct cli *cli, const char *message);
 
-/* ---- cmd_backup_catalog.c ---- */
+/* ---- cmd_backup_records.c ---- */
 
 /* Returns the options, completed by this host's backup configuration. Also applies its files to
  * options.archive.access, and its account to cli->node unless the user has named a node. */

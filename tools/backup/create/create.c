@@ -137,7 +137,7 @@ static bool create_publish(struct creation *c)
     struct run *r = c->r;
     struct archive *archive = NULL;
     struct errmsg em;
-    catalog_await_archive(r, c->manifest.id, c->manifest.gtids);
+    backup_records_await_archive(r, c->manifest.id, c->manifest.gtids);
     run_sql(r, "SHOW ARCHIVE");
     c->manifest.era = strtoull(rows_text(&r->rows, 0, ARCHIVE_Next_file), NULL, 10);
     if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
@@ -145,7 +145,7 @@ static bool create_publish(struct creation *c)
         run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     archive_close(archive);
-    return run_ok(r) && catalog_finish(r, &c->manifest);
+    return run_ok(r) && backup_records_finish(r, &c->manifest);
 }
 
 static void create_check_method(struct creation *c)
@@ -167,7 +167,8 @@ static bool create_backup(struct creation *c)
 {
     struct run *r = c->r;
     struct backup_manifest *m = &c->manifest;
-    if (!catalog_find_place(r, &c->options->access, NULL, &c->place) || !create_check_all(c)) {
+    if (!backup_records_find_place(r, &c->options->access, NULL, &c->place) ||
+        !create_check_all(c)) {
         return false;
     }
     if (!units_parse_size(run_setting(r, "backup_rate"), &c->rate)) {
@@ -227,11 +228,11 @@ static bool create_is_outdated(struct creation *c)
     struct errmsg em;
     size_t n = 0;
     LOCAL_MANIFEST(newest);
-    bool has_backup = catalog_find_place(r, &c->options->access, NULL, &c->place) &&
+    bool has_backup = backup_records_find_place(r, &c->options->access, NULL, &c->place) &&
                       create_describe_server(c) &&
                       !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
                       !backup_list(archive, &ids, &n, &em) &&
-                      (n = catalog_keep_recorded(r, ids, n)) &&
+                      (n = backup_records_keep_recorded(r, ids, n)) &&
                       !backup_get_manifest(archive, ids[n - 1].text, &newest, &em);
     bool is_own = newest.server_id == c->server.server_id;
     struct dialect then = dialect_of_greeting(newest.server_version);
@@ -259,7 +260,7 @@ static bool create_begin(struct creation *c)
     struct server *s = &c->server;
     if (!backup_sessions_claim(r, s)) {
         if (!run_ok(r)) {
-            catalog_fail(r, s->server_id, "");
+            backup_records_fail(r, s->server_id, "");
         }
         return c->options->if_due
                    ? run_ok(r)
@@ -279,19 +280,19 @@ static bool create_begin(struct creation *c)
     LOCAL_GTIDS(has) = create_present_position(c);
     run_hold_signals();
     signal(SIGTSTP, SIG_IGN); /* Ctrl-Z would leave the locks of the tool unsupervised */
-    return catalog_start(r, s->server_id, has, c->options->if_due,
-                         c->options->if_due && create_is_outdated(c), c->manifest.id);
+    return backup_records_start(r, s->server_id, has, c->options->if_due,
+                                c->options->if_due && create_is_outdated(c), c->manifest.id);
 }
 
 void backup_create(struct run *r, const struct create_options *options)
 {
     struct creation *c = MEM_NEW(struct creation, .r = r, .options = options);
     if (run_connect(r) && run_read_cluster(r) && !create_open_server(c) && options->if_due) {
-        catalog_fail(r, c->local.server_id, ""); /* nobody reads the output of a timer */
+        backup_records_fail(r, c->local.server_id, ""); /* nobody reads the output of a timer */
     }
     if (run_ok(r) && create_begin(c) && c->manifest.id[0] && !create_backup(c) &&
         !r->options.dry_run) {
-        catalog_fail(r, c->server.server_id, c->manifest.id);
+        backup_records_fail(r, c->server.server_id, c->manifest.id);
     }
     if (run_ok(r)) {
         create_report(c);

@@ -235,7 +235,7 @@ static bool staging_clone(struct creation *c, const char *dir)
 
 static void staging_renew_lease(struct run *r, void *id)
 {
-    catalog_renew(r, id);
+    backup_records_renew(r, id);
 }
 
 /* Recovers the clone, and reads its position. */

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_BACKUP_CREATE_CREATE_IMPL_H
 #define HOLDFAST_TOOLS_BACKUP_CREATE_CREATE_IMPL_H
 
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/backup/create/create.h"
 #include "tools/backup/create/private_server.h"
 #include "tools/backup/create/transfer.h"

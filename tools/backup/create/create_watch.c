@@ -18,7 +18,7 @@ bool create_watch(struct creation *c)
     struct run *r = c->r;
     double limit =
         run_begin_wait(r, c->manifest.is_of_source ? SOURCE_LOCK_S : REPLICA_LOCK_S).timeout;
-    if (!run_check_interrupt(r) || !catalog_renew(r, c->manifest.id)) {
+    if (!run_check_interrupt(r) || !backup_records_renew(r, c->manifest.id)) {
         return false;
     }
     bool is_locked = server_value(

@@ -8,7 +8,7 @@
 #include "tools/backup/create/host.h"
 
 #include "protocol/base/mem.h"
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/backup/create/create.h"
 #include "tools/common/client/file.h"
 #include "tools/common/client/local_clusters.h"
@@ -82,7 +82,7 @@ static bool install_try_archive(struct run *r, const struct archive_access *acce
     struct backup_id *ids = NULL;
     struct errmsg em;
     size_t n;
-    if (catalog_find_place(r, access, NULL, &place) &&
+    if (backup_records_find_place(r, access, NULL, &place) &&
         (archive_open(&place.access, place.cluster, &archive, &em) ||
          backup_list(archive, &ids, &n, &em))) {
         run_fail(r, ERROR_archive_error, "this host cannot read the archive: %s", em.text);

@@ -12,7 +12,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/policy/backups.h"
 #include "tools/backup/archive/keyring.h"
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/common/client/file.h"
 
 #include <errno.h>
@@ -140,10 +140,10 @@ bool rotate_key_check_wish(struct run *r, const char *new_key_file)
                (!rows_text(&r->rows, 0, ARCHIVE_Key_id)[0] ||
                 run_fail_usage(r, "the archive is encrypted, so name a file for its new key"));
     }
-    const struct cipher *current = catalog_read_place(r, &(struct archive_access){.key_file = NULL},
-                                                      &place)
-                                       ? rotate_key_load(r, &place, &keys)
-                                       : NULL;
+    const struct cipher *current =
+        backup_records_read_place(r, &(struct archive_access){.key_file = NULL}, &place)
+            ? rotate_key_load(r, &place, &keys)
+            : NULL;
     if (current && !access(new_key_file, F_OK) &&
         rotate_key_resume(r, new_key_file, current->id, &saved) &&
         !strcmp(saved.all[saved.n - 1].id, current->id)) {
@@ -159,7 +159,7 @@ bool rotate_archive_key(struct run *r, const char *key_file, const char *new_key
     LOCAL_KEYRING(keys);
     LOCAL_KEYRING(saved);
     if (!run_connect(r) ||
-        !catalog_read_place(r, &(struct archive_access){.key_file = key_file}, &place)) {
+        !backup_records_read_place(r, &(struct archive_access){.key_file = key_file}, &place)) {
         return false;
     }
     const struct cipher *current = rotate_key_load(r, &place, &keys);

@@ -7,7 +7,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/backup/archive/reader.h"
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/common/client/progress.h"
 #include "tools/server/host/schema_directories.h"
 
@@ -45,7 +45,7 @@ static void unpack_tick(struct run *r, void *arg)
         return;
     }
     struct attempt attempt = run_attempt(&l->cluster);
-    if (l->id[0] && !catalog_renew(&l->cluster, l->id)) {
+    if (l->id[0] && !backup_records_renew(&l->cluster, l->id)) {
         run_recover(&l->cluster, attempt, NULL);
     }
     if (u->private.process && !statvfs(u->private.dir, &fs) &&
@@ -58,7 +58,7 @@ static void unpack_tick(struct run *r, void *arg)
 static bool unpack_take_lease(struct run *r, struct unpack_lease *l, const char *id)
 {
     struct attempt attempt = run_attempt(&l->cluster);
-    if (catalog_use(&l->cluster, id)) {
+    if (backup_records_use(&l->cluster, id)) {
         snprintf(l->id, sizeof l->id, "%s", id);
     } else {
         r->failure = l->cluster.failure;
@@ -71,7 +71,7 @@ static bool unpack_check_manifest(struct run *r, struct unpacked *u, bool is_nam
 {
     struct run *cluster = &u->lease->cluster;
     struct attempt attempt = run_attempt(cluster);
-    if (!catalog_check_manifest(cluster, &u->manifest, is_named)) {
+    if (!backup_records_check_manifest(cluster, &u->manifest, is_named)) {
         r->failure = cluster->failure;
         u->is_damaged = u->has_bad_object = r->failure.name == ERROR_backup_damaged;
         run_recover(cluster, attempt, NULL);
@@ -84,7 +84,7 @@ static bool unpack_check_record(struct run *r, struct unpack_lease *l, const cha
                                 bool is_named)
 {
     struct attempt attempt = run_attempt(&l->cluster);
-    if (!catalog_check_undamaged(&l->cluster, id) && !is_named) {
+    if (!backup_records_check_undamaged(&l->cluster, id) && !is_named) {
         r->failure = l->cluster.failure;
         run_explain(r, "To use it anyway: holdfast restore --backup %s", id);
     }
@@ -99,7 +99,7 @@ static void unpack_discard(struct unpacked *u)
     (void)sandbox_close(&u->sandbox);
     backup_manifest_free(&u->manifest);
     if (u->lease && u->lease->id[0]) {
-        catalog_release(&u->lease->cluster, u->lease->id);
+        backup_records_release(&u->lease->cluster, u->lease->id);
         u->lease->id[0] = 0;
     }
 }
@@ -287,7 +287,7 @@ size_t unpack_list(struct run *r, struct archive *archive, const char *id, bool 
                  id);
     } else if (!n) {
         run_fail(r, ERROR_no_backup, "the archive has no backup; holdfast backup create makes one");
-    } else if (has_cluster && !(n = catalog_keep_recorded(r, *ids, n))) {
+    } else if (has_cluster && !(n = backup_records_keep_recorded(r, *ids, n))) {
         run_fail(r, ERROR_no_backup, MSG_NONE_RECORDED);
     }
     return id ? 0 : n;
@@ -317,7 +317,7 @@ static void unpack_sort(struct run *r, const struct unpack_options *o, struct ba
         ids[end] = older;
     }
     if (o->has_cluster) {
-        catalog_put_doubtful_last(r, ids, n);
+        backup_records_put_doubtful_last(r, ids, n);
     }
 }
 
@@ -350,7 +350,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, struct unpacke
             report_warn("backup %s is damaged: %s", id, r->failure.text);
         }
         if (u->is_damaged && o->has_cluster && !r->options.dry_run) {
-            catalog_verified(&u->lease->cluster, id, !u->has_bad_object, r->failure.text);
+            backup_records_verified(&u->lease->cluster, id, !u->has_bad_object, r->failure.text);
         }
         if (!try_next || n == 1) {
             break;

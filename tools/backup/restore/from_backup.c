@@ -14,7 +14,7 @@
 #include "tools/backup/restore/restore_impl.h"
 
 #include "protocol/base/mem.h"
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/common/client/progress.h"
 #include "tools/common/mysqld/scheduled_events.h"
 #include "tools/common/procedure/consent.h"
@@ -73,11 +73,11 @@ static bool from_backup_await_archive(struct backup_restore *b)
     bool is_protected = run_status_is_yes(r, STATUS_protected);
     struct archive_wait w = {
         .waiting = run_begin_wait(r, UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL))};
-    for (struct attempt attempt = run_attempt(r); !catalog_is_archived(r, needed);) {
+    for (struct attempt attempt = run_attempt(r); !backup_records_is_archived(r, needed);) {
         if (named_gtid(o) && run_recover(r, attempt, NULL)) {
             return true; /* only a gap between the backup and the point matters */
         }
-        if (!catalog_wait(r, &w, "the recovery target")) {
+        if (!backup_records_wait(r, &w, "the recovery target")) {
             run_explain(r, "With --from URL, the command uses what the archive has.");
             return false;
         }
@@ -172,7 +172,7 @@ static struct backup_restore *from_backup_begin(struct run *r, const struct rest
     } else if (r->options.via || o->accept_crash) {
         run_fail_usage(r, "restore: --via and --accept-crash are only for a spare server");
     }
-    if (run_ok(r) && catalog_find_place(r, &o->from, o->cluster, &b->place)) {
+    if (run_ok(r) && backup_records_find_place(r, &o->from, o->cluster, &b->place)) {
         b->options.from = b->place.access;
         b->options.cluster = b->place.cluster;
     }
@@ -252,7 +252,7 @@ static bool from_backup_run(struct backup_restore *b, const struct scratch *data
         !b->unpacked.manifest.is_encrypted) {
         LOCAL_STR(damage) = mem_printf("the binlog cannot be replayed on it: %s",
                                        x->server->stop_error);
-        catalog_verified(r, b->unpacked.manifest.id, true, damage);
+        backup_records_verified(r, b->unpacked.manifest.id, true, damage);
     }
     return run_ok(r);
 }

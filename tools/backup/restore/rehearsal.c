@@ -7,7 +7,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/backup/archive/reader.h"
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 #include "tools/backup/create/transfer.h"
 #include "tools/common/client/progress.h"
 
@@ -47,21 +47,21 @@ static bool rehearsal_read(struct run *r, const struct backup_place *place,
 {
     json_str(&r->json, "backup", m->id);
     run_hold_signals();
-    if (has_cluster && !catalog_check_manifest(r, m, true)) { /* unpack_list has chosen it */
+    if (has_cluster && !backup_records_check_manifest(r, m, true)) { /* unpack_list has chosen it */
         return r->failure.name == ERROR_backup_damaged;
     }
-    if (has_cluster && !catalog_use(r, m->id)) {
+    if (has_cluster && !backup_records_use(r, m->id)) {
         return false;
     }
     LOCAL_TRANSFER(t) = transfer_download(r, &place->access, place->cluster, m, -1);
-    while (run_check_interrupt(r) && catalog_renew(r, m->id) && !transfer_poll(r, t, 100)) {
+    while (run_check_interrupt(r) && backup_records_renew(r, m->id) && !transfer_poll(r, t, 100)) {
         progress_show(transfer_bytes(t), m->stream.size, "%s of %s verified",
                       units_size_text(transfer_bytes(t)).text,
                       units_size_text(m->stream.size).text);
     }
     progress_clear();
     if (has_cluster) {
-        catalog_release(r, m->id);
+        backup_records_release(r, m->id);
     }
     return transfer_found_damage(t);
 }
@@ -83,7 +83,7 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
     }
     if (!o->from.url && (run_ok(r) || is_damaged)) {
         LOCAL_STR(damage) = is_damaged ? mem_str(r->failure.text) : NULL;
-        catalog_verified(r, o->backup, o->is_rehearsal, damage);
+        backup_records_verified(r, o->backup, o->is_rehearsal, damage);
     }
     if (is_damaged) {
         failure_add_causes(&r->failure, &r->failure.causes);
@@ -104,7 +104,7 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
     struct archive *archive = NULL;
     struct backup_id *ids = NULL;
     struct errmsg em;
-    if (catalog_find_place(r, &o.from, o.cluster, &place) &&
+    if (backup_records_find_place(r, &o.from, o.cluster, &place) &&
         reader_open(&place.access, place.cluster, &archive, &em)) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
     }

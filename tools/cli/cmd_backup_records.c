@@ -1,4 +1,4 @@
-/* cmd_backup_catalog.c: `holdfast backup list`, `add`, `delete` and `install`. */
+/* cmd_backup_records.c: `holdfast backup list`, `add`, `delete` and `install`. */
 #include "tools/cli/cli.h"
 
 #include "protocol/admin/errors.h"

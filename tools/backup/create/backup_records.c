@@ -1,8 +1,9 @@
-/* catalog.c: sends the statements with which a host records, leases and reports base backups.
+/* backup_records.c: sends the statements with which a host records, leases and reports base
+ * backups.
  *
  * Failure mode: a renewal that reaches no leader is ignored. A new leader grants a full lease, and
  * a backup that the cluster has abandoned meanwhile is refused at the next contact. */
-#include "tools/backup/create/catalog.h"
+#include "tools/backup/create/backup_records.h"
 
 #include "protocol/admin/errors.h"
 #include "protocol/base/mem.h"
@@ -24,14 +25,14 @@ static struct {
     double renewed_at;
 } lease;
 
-static uint32_t catalog_random(void)
+static uint32_t backup_records_random(void)
 {
     uint32_t n;
     return getrandom(&n, sizeof n, 0) == sizeof n ? n : (uint32_t)getpid();
 }
 
 /* Like run_sql, with the answer in `rows`. */
-static bool catalog_query(struct run *r, const char *sql, struct result *rows)
+static bool backup_records_query(struct run *r, const char *sql, struct result *rows)
 {
     struct result callers = r->rows;
     r->rows = *rows;
@@ -41,8 +42,8 @@ static bool catalog_query(struct run *r, const char *sql, struct result *rows)
     return run_ok(r);
 }
 
-static bool catalog_alter(struct run *r, const char *id, const char *step, const char *text,
-                          const char *options)
+static bool backup_records_alter(struct run *r, const char *id, const char *step, const char *text,
+                                 const char *options)
 {
     LOCAL_RESULT(rows);
     LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -50,12 +51,12 @@ static bool catalog_alter(struct run *r, const char *id, const char *step, const
     buf_printf(&sql, " %s", step);
     sql_literal(&sql, " ", text);
     buf_printf(&sql, " %s%s", options, r->options.dry_run ? " DRY RUN" : "");
-    return catalog_query(r, buf_cstr(&sql), &rows);
+    return backup_records_query(r, buf_cstr(&sql), &rows);
 }
 
 /* ---- the place ---- */
 
-static void catalog_default_file(const char **file, const char *of_nodes, char storage[512])
+static void backup_records_default_file(const char **file, const char *of_nodes, char storage[512])
 {
     if ((!*file || !**file) && !access(of_nodes, R_OK)) {
         snprintf(storage, 512, "%s", of_nodes);
@@ -63,12 +64,12 @@ static void catalog_default_file(const char **file, const char *of_nodes, char s
     }
 }
 
-static bool catalog_read_keys(struct run *r, struct backup_place *place)
+static bool backup_records_read_keys(struct run *r, struct backup_place *place)
 {
     enum { NEEDS_PRIVILEGE = 1227 };
     LOCAL_RESULT(rows);
     struct attempt attempt = run_attempt(r);
-    if (catalog_query(r, "SHOW ARCHIVE KEYS", &rows)) {
+    if (backup_records_query(r, "SHOW ARCHIVE KEYS", &rows)) {
         snprintf(place->key_id, sizeof place->key_id, "%s", rows_text(&rows, 0, ARCHIVE_KEY_Id));
         snprintf(place->key_links, sizeof place->key_links, "%s",
                  rows_text(&rows, 0, ARCHIVE_KEY_Links));
@@ -78,12 +79,12 @@ static bool catalog_read_keys(struct run *r, struct backup_place *place)
     return run_ok(r);
 }
 
-bool catalog_read_place(struct run *r, const struct archive_access *given,
-                        struct backup_place *place)
+bool backup_records_read_place(struct run *r, const struct archive_access *given,
+                               struct backup_place *place)
 {
     LOCAL_RESULT(rows);
     *place = (struct backup_place){.access = *given, .cluster = place->folder};
-    if (!catalog_query(r, "SHOW ARCHIVE", &rows)) {
+    if (!backup_records_query(r, "SHOW ARCHIVE", &rows)) {
         return false;
     }
     snprintf(place->url, sizeof place->url, "%s", rows_text(&rows, 0, ARCHIVE_Url));
@@ -96,22 +97,23 @@ bool catalog_read_place(struct run *r, const struct archive_access *given,
     place->access.url = place->url;
     place->access.key_id = place->key_id;
     place->access.key_links = place->key_links;
-    catalog_default_file(&place->access.credentials_file,
-                         rows_text(&rows, 0, ARCHIVE_Credentials_file), place->credentials_file);
-    catalog_default_file(&place->access.ca_file, rows_text(&rows, 0, ARCHIVE_Ca_file),
-                         place->ca_file);
-    catalog_default_file(&place->access.key_file, rows_text(&rows, 0, ARCHIVE_Key_file),
-                         place->key_file);
-    return !place->key_id[0] || catalog_read_keys(r, place);
+    backup_records_default_file(&place->access.credentials_file,
+                                rows_text(&rows, 0, ARCHIVE_Credentials_file),
+                                place->credentials_file);
+    backup_records_default_file(&place->access.ca_file, rows_text(&rows, 0, ARCHIVE_Ca_file),
+                                place->ca_file);
+    backup_records_default_file(&place->access.key_file, rows_text(&rows, 0, ARCHIVE_Key_file),
+                                place->key_file);
+    return !place->key_id[0] || backup_records_read_keys(r, place);
 }
 
-bool catalog_find_place(struct run *r, const struct archive_access *given, const char *cluster,
-                        struct backup_place *place)
+bool backup_records_find_place(struct run *r, const struct archive_access *given,
+                               const char *cluster, struct backup_place *place)
 {
     struct archive *archive;
     struct errmsg em;
     *place = (struct backup_place){.access = *given, .cluster = cluster};
-    if (given->url || !catalog_read_place(r, given, place)) {
+    if (given->url || !backup_records_read_place(r, given, place)) {
         return run_ok(r);
     }
     if (archive_open(&place->access, place->cluster, &archive, &em)) {
@@ -130,7 +132,7 @@ bool catalog_find_place(struct run *r, const struct archive_access *given, const
 /* ---- making a backup ---- */
 
 /* Returns rows->nrows if the answer of SHOW BACKUPS has no such backup of ours. */
-static size_t catalog_find_row(const struct result *rows, const char *id)
+static size_t backup_records_find_row(const struct result *rows, const char *id)
 {
     size_t row = 0;
     while (row < rows->nrows && (strcmp(rows_text(rows, row, BACKUP_Id), id) != 0 ||
@@ -142,18 +144,19 @@ static size_t catalog_find_row(const struct result *rows, const char *id)
 
 /* Ids order the backups when no cluster is left, so they do not depend on the hosts' clocks. A
  * server has one id for each second. */
-static bool catalog_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_SIZE])
+static bool backup_records_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_SIZE])
 {
     enum { ATTEMPTS = 20, PAUSE_MS = 250 };
     LOCAL_RESULT(rows);
     for (int i = 0; i < ATTEMPTS; i++) {
-        catalog_query(r, "SHOW NEW BACKUP ID", &rows);
+        backup_records_query(r, "SHOW NEW BACKUP ID", &rows);
         snprintf(id, BACKUP_ID_SIZE, "%s", rows_text(&rows, 0, NEW_BACKUP_Id));
         if (!backup_id_is_valid(id)) {
             return run_fail_version(r, "the id of the backup");
         }
         backup_id_set_server(id, server_id);
-        if (!catalog_query(r, "SHOW BACKUPS", &rows) || catalog_find_row(&rows, id) == rows.nrows) {
+        if (!backup_records_query(r, "SHOW BACKUPS", &rows) ||
+            backup_records_find_row(&rows, id) == rows.nrows) {
             return run_ok(r);
         }
         clock_sleep(PAUSE_MS);
@@ -162,32 +165,32 @@ static bool catalog_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_
                     "backup %s exists already; was the leader's clock set back?", id);
 }
 
-static void catalog_supersede(struct run *r, uint32_t server_id)
+static void backup_records_supersede(struct run *r, uint32_t server_id)
 {
     LOCAL_RESULT(rows);
-    catalog_query(r, "SHOW BACKUPS", &rows);
+    backup_records_query(r, "SHOW BACKUPS", &rows);
     for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
         if (row_number(&in, BACKUP_Server_id) == server_id &&
             !strcmp(row_text(&in, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
-            catalog_alter(r, row_text(&in, BACKUP_Id), "FAIL", "it was interrupted", "");
+            backup_records_alter(r, row_text(&in, BACKUP_Id), "FAIL", "it was interrupted", "");
         }
     }
 }
 
-bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has, bool if_due,
-                   bool is_outdated, char id[BACKUP_ID_SIZE])
+bool backup_records_start(struct run *r, uint32_t server_id, const struct gtid_set *has,
+                          bool if_due, bool is_outdated, char id[BACKUP_ID_SIZE])
 {
     LOCAL_BUF(gtids, RUN_TEXT_MAX);
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32 "%s", server_id,
                                     !if_due       ? ""
                                     : is_outdated ? " IF DUE OUTDATED"
                                                   : " IF DUE");
-    if (catalog_new_id(r, server_id, id)) {
+    if (backup_records_new_id(r, server_id, id)) {
         gtid_set_print_position(has, &gtids);
-        catalog_supersede(r, server_id);
+        backup_records_supersede(r, server_id);
     }
     struct attempt attempt = run_attempt(r);
-    if (!catalog_alter(r, id, "START", buf_cstr(&gtids), options)) {
+    if (!backup_records_alter(r, id, "START", buf_cstr(&gtids), options)) {
         id[0] = '\0';
         return if_due && r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
     }
@@ -196,7 +199,7 @@ bool catalog_start(struct run *r, uint32_t server_id, const struct gtid_set *has
     return true;
 }
 
-bool catalog_renew(struct run *r, const char *id)
+bool backup_records_renew(struct run *r, const char *id)
 {
     struct node *node = r->node;
     if (!run_ok(r) || r->options.dry_run || !id[0] || strcmp(id, lease.id) != 0 ||
@@ -227,7 +230,7 @@ bool catalog_renew(struct run *r, const char *id)
  * empty as long as the cluster itself is missing some of the transactions. */
 static struct buf follow_up = {.max = RUN_TEXT_MAX};
 
-bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
+bool backup_records_is_archived(struct run *r, const struct gtid_set *gtids)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     LOCAL_RESULT(rows);
@@ -238,7 +241,7 @@ bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
     gtid_set_print_position(gtids, &sql);
     buf_str(&sql, "'");
     bool is_repeated = !strncmp(buf_cstr(&follow_up), buf_cstr(&sql), sql.len);
-    catalog_query(r, buf_cstr(is_repeated ? &follow_up : &sql), &rows);
+    backup_records_query(r, buf_cstr(is_repeated ? &follow_up : &sql), &rows);
     buf_reset(&follow_up);
     if (rows.nrows) {
         buf_printf(&follow_up, "%s BEFORE %s", buf_cstr(&sql), rows_text(&rows, 0, ARCHIVED_Era));
@@ -248,11 +251,11 @@ bool catalog_is_archived(struct run *r, const struct gtid_set *gtids)
     return value_is_yes(rows_text(&rows, 0, ARCHIVED_Archived));
 }
 
-bool catalog_wait(struct run *r, struct archive_wait *w, const char *goal)
+bool backup_records_wait(struct run *r, struct archive_wait *w, const char *goal)
 {
     LOCAL_RESULT(rows);
     char now[sizeof w->reached];
-    catalog_query(r, "SHOW ARCHIVE", &rows);
+    backup_records_query(r, "SHOW ARCHIVE", &rows);
     snprintf(now, sizeof now, "%s:%s", rows_text(&rows, 0, ARCHIVE_Next_file),
              rows_text(&rows, 0, ARCHIVE_Next_offset));
     if (follow_up.len && strcmp(now, w->reached) != 0) {
@@ -266,20 +269,20 @@ bool catalog_wait(struct run *r, struct archive_wait *w, const char *goal)
 }
 
 /* An archive that is hours behind is worth the wait, because the copy has taken hours too. */
-bool catalog_await_archive(struct run *r, const char *id, const struct gtid_set *gtids)
+bool backup_records_await_archive(struct run *r, const char *id, const struct gtid_set *gtids)
 {
     struct archive_wait w = {.waiting = {.began = clock_seconds(), .timeout = STANDSTILL_S}};
-    while (catalog_renew(r, id) && !catalog_is_archived(r, gtids)) {
-        catalog_wait(r, &w, "the backup");
+    while (backup_records_renew(r, id) && !backup_records_is_archived(r, gtids)) {
+        backup_records_wait(r, &w, "the backup");
     }
     return run_ok(r);
 }
 
-static bool catalog_is_confirmed(struct run *r, const char *id)
+static bool backup_records_is_confirmed(struct run *r, const char *id)
 {
     LOCAL_RESULT(rows);
-    catalog_query(r, "SHOW BACKUPS", &rows);
-    size_t row = catalog_find_row(&rows, id);
+    backup_records_query(r, "SHOW BACKUPS", &rows);
+    size_t row = backup_records_find_row(&rows, id);
     int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES,
                                 rows_text(&rows, row, BACKUP_State));
     if (state != BACKUP_GOOD && state != BACKUP_UPLOADED) {
@@ -289,13 +292,13 @@ static bool catalog_is_confirmed(struct run *r, const char *id)
     return state == BACKUP_GOOD;
 }
 
-bool catalog_finish(struct run *r, const struct backup_manifest *m)
+bool backup_records_finish(struct run *r, const struct backup_manifest *m)
 {
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, m->server_id);
     struct waiting w = {.began = clock_seconds(), .timeout = CONFIRM_S};
     lease.id[0] = '\0';
-    catalog_alter(r, m->id, "FINISH", m->hash.hex, options);
-    while (run_ok(r) && !catalog_is_confirmed(r, m->id)) {
+    backup_records_alter(r, m->id, "FINISH", m->hash.hex, options);
+    while (run_ok(r) && !backup_records_is_confirmed(r, m->id)) {
         clock_nap();
         run_wait(r, &w, "the backup is uploaded, but no node has read its manifest yet");
     }
@@ -303,8 +306,8 @@ bool catalog_finish(struct run *r, const struct backup_manifest *m)
 }
 
 /* Sends a step whether or not the run has failed. id "": a new one of this server. */
-static void catalog_report(struct run *r, const char *id, uint32_t server_id, const char *step,
-                           const char *text, const char *options)
+static void backup_records_report(struct run *r, const char *id, uint32_t server_id,
+                                  const char *step, const char *text, const char *options)
 {
     char new_id[BACKUP_ID_SIZE];
     LOCAL_STR(line) = mem_printf("%.*s", ERROR_MAX, text);
@@ -313,38 +316,39 @@ static void catalog_report(struct run *r, const char *id, uint32_t server_id, co
     }
     struct cleanup cleanup = run_cleanup_begin(r);
     struct attempt attempt = run_attempt(r);
-    if (id[0] || catalog_new_id(r, server_id, new_id)) {
-        catalog_alter(r, id[0] ? id : new_id, step, line, options);
+    if (id[0] || backup_records_new_id(r, server_id, new_id)) {
+        backup_records_alter(r, id[0] ? id : new_id, step, line, options);
     }
     run_recover(r, attempt, id[0] ? "cannot update the cluster's record of the backup" : NULL);
     run_cleanup_end(r, &cleanup);
 }
 
-void catalog_fail(struct run *r, uint32_t server_id, const char *id)
+void backup_records_fail(struct run *r, uint32_t server_id, const char *id)
 {
     LOCAL_STR(options) = mem_printf("SERVER %" PRIu32, server_id);
     lease.id[0] = '\0';
     if (server_id) {
-        catalog_report(r, id, server_id, id[0] ? "FAIL" : "REFUSE", r->failure.text, options);
+        backup_records_report(r, id, server_id, id[0] ? "FAIL" : "REFUSE", r->failure.text,
+                              options);
     }
 }
 
 /* ---- reading a backup ---- */
 
-static bool catalog_has_extra_accounts(const struct result *rows, size_t row)
+static bool backup_records_has_extra_accounts(const struct result *rows, size_t row)
 {
     return value_is_yes(rows_text(rows, row, BACKUP_Extra_accounts));
 }
 
-size_t catalog_keep_recorded(struct run *r, struct backup_id *ids, size_t n)
+size_t backup_records_keep_recorded(struct run *r, struct backup_id *ids, size_t n)
 {
     LOCAL_RESULT(rows);
     size_t kept = 0;
-    if (!catalog_query(r, "SHOW BACKUPS", &rows)) {
+    if (!backup_records_query(r, "SHOW BACKUPS", &rows)) {
         return 0;
     }
     for (size_t i = 0; i < n; i++) {
-        size_t row = catalog_find_row(&rows, ids[i].text);
+        size_t row = backup_records_find_row(&rows, ids[i].text);
         int state = state_name_find(BACKUP_STATE_NAMES, BACKUP_STATES,
                                     rows_text(&rows, row, BACKUP_State));
         if (state == BACKUP_UPLOADED || state == BACKUP_GOOD || state == BACKUP_DAMAGED) {
@@ -354,13 +358,13 @@ size_t catalog_keep_recorded(struct run *r, struct backup_id *ids, size_t n)
     return kept;
 }
 
-bool catalog_put_doubtful_last(struct run *r, struct backup_id *ids, size_t n)
+bool backup_records_put_doubtful_last(struct run *r, struct backup_id *ids, size_t n)
 {
     LOCAL_RESULT(rows);
-    catalog_query(r, "SHOW BACKUPS", &rows);
+    backup_records_query(r, "SHOW BACKUPS", &rows);
     for (size_t i = 0, first = 0; run_ok(r) && i < n; i++) {
         struct backup_id id = ids[i];
-        if (!catalog_has_extra_accounts(&rows, catalog_find_row(&rows, id.text))) {
+        if (!backup_records_has_extra_accounts(&rows, backup_records_find_row(&rows, id.text))) {
             memmove(ids + first + 1, ids + first, (i - first) * sizeof id);
             ids[first++] = id;
         } else if (!i && n > 1) {
@@ -373,13 +377,13 @@ bool catalog_put_doubtful_last(struct run *r, struct backup_id *ids, size_t n)
     return run_ok(r);
 }
 
-bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool is_named)
+bool backup_records_check_manifest(struct run *r, const struct backup_manifest *m, bool is_named)
 {
     LOCAL_RESULT(rows);
-    if (!catalog_query(r, "SHOW BACKUPS", &rows)) {
+    if (!backup_records_query(r, "SHOW BACKUPS", &rows)) {
         return false;
     }
-    size_t row = catalog_find_row(&rows, m->id);
+    size_t row = backup_records_find_row(&rows, m->id);
     if (row == rows.nrows && !is_named) {
         return run_fail(r, ERROR_unknown_backup, "backup %s was deleted meanwhile", m->id);
     }
@@ -400,7 +404,7 @@ bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool
     if (warning[0]) {
         report_warn("backup %s: %s", m->id, warning);
     }
-    if (catalog_has_extra_accounts(&rows, row)) {
+    if (backup_records_has_extra_accounts(&rows, row)) {
         report_warn(
             "backup %s may have accounts or privileges that the source does not; check them before you open the server",
             m->id);
@@ -408,11 +412,11 @@ bool catalog_check_manifest(struct run *r, const struct backup_manifest *m, bool
     return true;
 }
 
-bool catalog_check_undamaged(struct run *r, const char *id)
+bool backup_records_check_undamaged(struct run *r, const char *id)
 {
     LOCAL_RESULT(rows);
-    catalog_query(r, "SHOW BACKUPS", &rows);
-    size_t row = catalog_find_row(&rows, id);
+    backup_records_query(r, "SHOW BACKUPS", &rows);
+    size_t row = backup_records_find_row(&rows, id);
     if (!strcmp(rows_text(&rows, row, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_DAMAGED])) {
         run_fail(r, ERROR_backup_damaged, "backup %s is recorded as damaged: %s", id,
                  rows_text(&rows, row, BACKUP_Error));
@@ -420,33 +424,33 @@ bool catalog_check_undamaged(struct run *r, const char *id)
     return run_ok(r);
 }
 
-bool catalog_use(struct run *r, const char *id)
+bool backup_records_use(struct run *r, const char *id)
 {
     if (!lease.reader) {
-        lease.reader = (uint64_t)catalog_random() + BACKUP_SEVERAL_READERS + 1;
+        lease.reader = (uint64_t)backup_records_random() + BACKUP_SEVERAL_READERS + 1;
     }
     LOCAL_STR(options) = mem_printf("READER %" PRIu64, lease.reader);
-    if (catalog_alter(r, id, "USE", "", options)) {
+    if (backup_records_alter(r, id, "USE", "", options)) {
         snprintf(lease.id, sizeof lease.id, "%s", id);
         snprintf(lease.renewal, sizeof lease.renewal, "USE %s", options);
     }
     return run_ok(r);
 }
 
-void catalog_release(struct run *r, const char *id)
+void backup_records_release(struct run *r, const char *id)
 {
     LOCAL_STR(options) = mem_printf("READER %" PRIu64, lease.reader);
     if (id[0] && !strcmp(id, lease.id)) {
         lease.id[0] = '\0';
-        catalog_report(r, id, 0, "RELEASE", "", options);
+        backup_records_report(r, id, 0, "RELEASE", "", options);
     }
 }
 
-void catalog_verified(struct run *r, const char *id, bool restored, const char *damage)
+void backup_records_verified(struct run *r, const char *id, bool restored, const char *damage)
 {
-    catalog_report(r, id, 0, restored ? "REHEARSED" : "VERIFIED",
-                   !damage     ? ""
-                   : damage[0] ? damage
-                               : "unknown damage",
-                   "");
+    backup_records_report(r, id, 0, restored ? "REHEARSED" : "VERIFIED",
+                          !damage     ? ""
+                          : damage[0] ? damage
+                                      : "unknown damage",
+                          "");
 }
