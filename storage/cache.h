@@ -12,7 +12,7 @@
 #ifndef HOLDFAST_STORAGE_CACHE_H
 #define HOLDFAST_STORAGE_CACHE_H
 
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 
 #define CACHE_DIR "cache"
 #define CACHE_WANTED_DIR "wanted"

@@ -37,7 +37,7 @@ struct group {
 struct cache_file {
     struct env_stream_head head;
     struct store_sub *sub;
-    struct catalog_file *file;
+    struct fileset_file *file;
     uint64_t size;
     bool needs_indexes;
     struct env_file *open; /* the block that was read last; NULL: none */
@@ -77,14 +77,14 @@ static void put_request(const struct cache_file *f, const struct filelist_file *
 /* Asks for the groups of blocks after the current one. The longer the streak, the more. */
 static void ask_ahead(struct cache_file *f)
 {
-    const struct catalog *catalog = f->sub->catalog;
+    const struct fileset *fileset = f->sub->fileset;
     struct group at = {f->file->ordinal, f->block - f->block % CACHE_GROUP};
     struct filelist_walk w;
     uint64_t bytes = 0;
-    if (f->streak < STREAK_READING || at.ordinal < catalog->first) {
+    if (f->streak < STREAK_READING || at.ordinal < fileset->first) {
         return;
     }
-    filelist_walk_begin(&w, catalog->files, (size_t)(at.ordinal - catalog->first));
+    filelist_walk_begin(&w, fileset->files, (size_t)(at.ordinal - fileset->first));
     bool more = filelist_walk_next(&w);
     for (unsigned i = 0; more && i < f->streak && i < AHEAD_REQUESTS && bytes < AHEAD_BYTES; i++) {
         at.block += CACHE_GROUP;
@@ -130,12 +130,12 @@ static void poll_soon(struct store_sub *sub)
 static int ask_for_block(struct cache_file *f, const char *path, uint32_t block, enum cache_use use,
                          struct errmsg *em)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     struct filelist_file file;
     uint64_t offset;
-    (void)store_sub_visible_end(f->sub, &end, &offset); /* takes the newest catalog */
-    const struct catalog *catalog = f->sub->catalog;
-    if (catalog_place(catalog, f->file->ordinal) != FILE_ARCHIVED) {
+    (void)store_sub_visible_end(f->sub, &end, &offset); /* takes the newest file set */
+    const struct fileset *fileset = f->sub->fileset;
+    if (fileset_place(fileset, f->file->ordinal) != FILE_ARCHIVED) {
         return err_set(em, READER_PURGED, "%s is no longer in the archive", f->file->name);
     }
     poll_soon(f->sub);
@@ -145,7 +145,7 @@ static int ask_for_block(struct cache_file *f, const char *path, uint32_t block,
         return err_set(em, READER_UNAVAILABLE, "cannot read %" PRIu64 "/%s from the archive: %s",
                        f->file->era, f->file->name, buf_cstr(&error));
     }
-    filelist_get(catalog->files, (size_t)(f->file->ordinal - catalog->first), &file);
+    filelist_get(fileset->files, (size_t)(f->file->ordinal - fileset->first), &file);
     put_request(f, &file, block, use);
     return err_set(em, READER_WAITS, "%" PRIu64 "/%s is still being downloaded from the archive",
                    f->file->era, f->file->name);
@@ -269,7 +269,7 @@ static void cache_close(struct env_file *handle)
 {
     struct cache_file *f = cache_file_of(handle);
     env_close(f->open);
-    catalog_file_unref(f->file);
+    fileset_file_unref(f->file);
     mem_free(f);
 }
 
@@ -282,13 +282,13 @@ bool cache_file_is(struct env_file *handle)
     return handle && ENV_OF(handle) == &cache_env;
 }
 
-struct env_file *cache_file_open(struct store_sub *sub, struct catalog_file *file,
+struct env_file *cache_file_open(struct store_sub *sub, struct fileset_file *file,
                                  struct env_file *before, bool needs_indexes)
 {
     struct cache_file *f = MEM_NEW(struct cache_file,
                                    .head.env = (struct env *)(uintptr_t)&cache_env, .sub = sub,
-                                   .file = catalog_file_ref(file), .needs_indexes = needs_indexes);
-    (void)catalog_sealed_size(sub->catalog, file->ordinal, &f->size);
+                                   .file = fileset_file_ref(file), .needs_indexes = needs_indexes);
+    (void)fileset_sealed_size(sub->fileset, file->ordinal, &f->size);
     if (cache_file_is(before)) {
         f->streak = cache_file_of(before)->streak + 1;
         f->asked = cache_file_of(before)->asked;

@@ -7,12 +7,12 @@
 #ifndef HOLDFAST_STORAGE_CACHE_FILE_H
 #define HOLDFAST_STORAGE_CACHE_FILE_H
 
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 
-/* `file` must be FILE_ARCHIVED in sub->catalog. `before`: the file that the reader comes from, if
+/* `file` must be FILE_ARCHIVED in sub->fileset. `before`: the file that the reader comes from, if
  * any. `needs_indexes`: the reader will want the index of each following file too. The result
  * allows env_pread, env_size and env_close. */
-struct env_file *cache_file_open(struct store_sub *sub, struct catalog_file *file,
+struct env_file *cache_file_open(struct store_sub *sub, struct fileset_file *file,
                                  struct env_file *before, bool needs_indexes);
 bool cache_file_is(struct env_file *handle); /* Is it from cache_file_open? NULL is allowed. */
 int cache_file_read_index(struct env_file *handle, struct buf *index, struct errmsg *em);

@@ -11,14 +11,14 @@
  *     trash.c                      deletes large files on a thread of its own
  *     writer.c                     writes the newest file
  *     writer_index.c, rebuild.c    write the indexes
- *     catalog.c, damage.c          tell readers and the loop about the files and their damage
+ *     fileset.c, damage.c          tell readers and the loop about the files and their damage
  *
  * The readers are above rebuild.c; see storage/reader_impl.h. */
 #ifndef HOLDFAST_STORAGE_IMPL_H
 #define HOLDFAST_STORAGE_IMPL_H
 
 #include "protocol/base/env.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 #include "storage/checkpoint.h"
 #include "storage/index.h"
 #include "storage/install.h"
@@ -74,8 +74,8 @@ struct store_job {
     size_t n;
     struct store_txns txns; /* JOB_WRITE: txns.next is NULL if there is no list of transactions */
     /* JOB_FILE: the new file. JOB_PURGE: the oldest file that stays. The job holds a reference. The
-     * storage thread moves the reference of a new file into its catalog. */
-    struct catalog_file *file;
+     * storage thread moves the reference of a new file into its file set. */
+    struct fileset_file *file;
     struct filelist_kept kept;      /* JOB_PURGE */
     const struct install *install;  /* JOB_INSTALL: owned by the caller */
     struct store_age_search *older; /* JOB_OLDER: owned by the caller */
@@ -102,7 +102,7 @@ struct rebuild {
     struct env_msg msg;
     struct store *store;
     struct rebuild *next;
-    struct catalog_file *file; /* the rebuild holds one reference */
+    struct fileset_file *file; /* the rebuild holds one reference */
     uint64_t size;
     struct index_builder *builder;
     struct scan *scan;
@@ -124,7 +124,7 @@ struct writer {
     struct errmsg em; /* why a call failed; after that the process ends */
     struct store *store;
     char *data_dir, *binlog_dir;
-    struct catalog *catalog; /* the catalog that was published last */
+    struct fileset *fileset; /* the file set that was published last */
     struct env_file *newest; /* the newest binlog file; opened when it is first needed */
     /* end of the newest file, including the bytes that are still in the buffer `run` */
     uint64_t end;
@@ -149,7 +149,7 @@ struct writer {
     uint64_t opened_index;
     uint64_t last_index;       /* raft index of the last job */
     uint64_t checkpoint_index; /* raft index of the last checkpoint */
-    /* running number (catalog_file.ordinal) and size of the newest file in the last checkpoint */
+    /* running number (fileset_file.ordinal) and size of the newest file in the last checkpoint */
     uint64_t checkpoint_ordinal, checkpoint_size;
     uint64_t list; /* number N of the current list file, files.N */
     struct store_sub *subs;
@@ -233,13 +233,13 @@ void writer_finish_jobs(struct writer *w, struct store_job *job);
 /* ---- purge.c ---- */
 
 void writer_purge(struct writer *w, const struct store_job *job);
-/* Gives the readers the writer's new catalog, and begins to unlink the files that are only in
+/* Gives the readers the writer's new file set, and begins to unlink the files that are only in
  * `old`. Takes over the reference `old`. The list file of `old` has the number w->list - 1. */
-void purge_begin(struct writer *w, struct catalog *old);
+void purge_begin(struct writer *w, struct fileset *old);
 void purge_finish(struct writer *w); /* completes a purge in progress at once */
 /* Call this before a file is created. If a purge in progress still has to unlink an older file of
  * the same era and name, completes the purge. Otherwise it would unlink the new file. */
-void purge_make_way(struct writer *w, const struct catalog_file *file);
+void purge_make_way(struct writer *w, const struct fileset_file *file);
 void writer_find_older(struct writer *w, struct store_age_search *older);
 
 enum { PURGE_NAMES_MAX = 1 << 30 }; /* max bytes of a text file with names */
@@ -276,8 +276,8 @@ void trash_close(struct writer *w);
 /* Creates the file if it is missing, and truncates or extends it to `size`. */
 int writer_restore_size(struct writer *w, uint64_t era, const char *path, uint64_t size,
                         struct errmsg *em);
-void writer_begin_repair(struct writer *w, const struct catalog_file *file);
-void writer_end_repair(struct writer *w, const struct catalog_file *file);
+void writer_begin_repair(struct writer *w, const struct fileset_file *file);
+void writer_end_repair(struct writer *w, const struct fileset_file *file);
 
 /* ---- reset.c ---- */
 
@@ -289,10 +289,10 @@ int reset_resume(struct writer *w, uint64_t list, struct errmsg *em);
 /* ---- writer_index.c: on the storage thread; when the daemon starts, on the loop ---- */
 
 /* Loads the index of the newest file and brings it to the state of the checkpoint. */
-int writer_index_resume(struct writer *w, const struct catalog_file *file,
+int writer_index_resume(struct writer *w, const struct fileset_file *file,
                         const struct checkpoint *cp, struct errmsg *em);
 /* Creates the index of a new file that begins with these bytes. */
-void writer_index_begin(struct writer *w, const struct catalog_file *file, const uint8_t *bytes,
+void writer_index_begin(struct writer *w, const struct fileset_file *file, const uint8_t *bytes,
                         size_t n);
 void writer_index_bytes(struct writer *w, const struct store_job *job);
 void writer_index_flush(struct writer *w); /* call this after the file's bytes are written */
@@ -311,9 +311,9 @@ void writer_index_close(struct writer *w);
 /* Asks for a new index of this sealed file. Call it on an env that has a subscription: all
  * subscribers that are not paused are woken when the index exists or cannot be made. Asking twice
  * is fine. Returns false if an earlier attempt has failed, mostly because the file is damaged. */
-bool rebuild_ask(struct store *store, struct catalog_file *file, uint64_t size);
+bool rebuild_ask(struct store *store, struct fileset_file *file, uint64_t size);
 /* The same on the storage thread, even if an earlier attempt has failed. */
-void rebuild_again(struct store *store, struct catalog_file *file, uint64_t size);
+void rebuild_again(struct store *store, struct fileset_file *file, uint64_t size);
 void rebuild_drop_all(struct writer *w);
 
 /* ---- recover.c: at the start, on the loop ---- */
@@ -336,27 +336,27 @@ void damage_report_file(struct store *store, uint64_t era, const char *name,
 /* Puts fetched files in place, and begins to unlink the files that are not in the new list. */
 void writer_install(struct writer *w, const struct install *in);
 
-/* ---- catalog.c ---- */
+/* ---- fileset.c ---- */
 
-/* Makes a catalog of these files. `old` is NULL when the store opens. Otherwise it is the catalog
+/* Makes a file set of these files. `old` is NULL when the store opens. Otherwise it is the file set
  * from before fetched files were put in place. Then `files` may lack the oldest files of `old`, or
  * all of them, and may have newer ones. The newest file of `old` may have become longer. */
-int catalog_load(const char *binlog_dir, const struct catalog *old, const struct filelist *files,
-                 struct catalog **out, struct errmsg *em);
-struct catalog_file *catalog_file_new(const char *binlog_dir, uint64_t era, const char *name,
+int fileset_load(const char *binlog_dir, const struct fileset *old, const struct filelist *files,
+                 struct fileset **out, struct errmsg *em);
+struct fileset_file *fileset_file_new(const char *binlog_dir, uint64_t era, const char *name,
                                       const struct gtid_set *state_before);
-struct catalog_file *catalog_file_ref(struct catalog_file *file);
-void catalog_file_unref(struct catalog_file *file);
-/* Makes an empty catalog, for after a reset. It leaves a gap in the running numbers (ordinals) of
+struct fileset_file *fileset_file_ref(struct fileset_file *file);
+void fileset_file_unref(struct fileset_file *file);
+/* Makes an empty file set, for after a reset. It leaves a gap in the running numbers (ordinals) of
  * the files, so that a reader of the last old file does not continue with the first new one. */
-struct catalog *catalog_after_reset(const struct catalog *old);
-/* Makes the catalog for after a purge; see filelist_purge. */
-int catalog_purge(const struct catalog *old, size_t at, struct filelist_kept kept,
-                  struct catalog **out, struct errmsg *em);
-/* Makes a catalog with one more file at the end. Takes over the caller's reference to `file`.
+struct fileset *fileset_after_reset(const struct fileset *old);
+/* Makes the file set for after a purge; see filelist_purge. */
+int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kept,
+                  struct fileset **out, struct errmsg *em);
+/* Makes a file set with one more file at the end. Takes over the caller's reference to `file`.
  * `size` and `sum` (CRC32C) are those of the file before the new one, which is complete now. */
-struct catalog *catalog_extend(const struct catalog *old, uint64_t size, uint32_t sum,
-                               struct catalog_file *file);
+struct fileset *fileset_extend(const struct fileset *old, uint64_t size, uint32_t sum,
+                               struct fileset_file *file);
 
 /* A part of a binlog file that was read and checked for all readers of a subscription; see
  * storage/reader_run.c. */
@@ -369,10 +369,10 @@ struct part {
 };
 void part_free(struct part *part); /* NULL is allowed */
 
-/* On the storage thread: catalog_send gives each subscriber the writer's catalog, catalog_wake
+/* On the storage thread: fileset_send gives each subscriber the writer's file set, fileset_wake
  * wakes the subscribers. */
-void catalog_send(struct writer *writer);
-void catalog_wake(struct writer *writer);
+void fileset_send(struct writer *writer);
+void fileset_wake(struct writer *writer);
 
 static inline uint64_t watermark_of(uint64_t ordinal, uint64_t offset)
 {

@@ -287,7 +287,7 @@ static int install_apply(struct env *env, const char *data_dir, const struct ins
 }
 
 /* Continues the index of a file that has got its tail, and that is not the newest any more. */
-static void writer_complete_index(struct writer *w, const struct catalog_file *file, uint64_t size)
+static void writer_complete_index(struct writer *w, const struct fileset_file *file, uint64_t size)
 {
     struct checkpoint whole = {.boundary = size, .size = size};
     writer_die_if(w, writer_index_resume(w, file, &whole, &w->em), "complete the index of",
@@ -298,7 +298,7 @@ static void writer_complete_index(struct writer *w, const struct catalog_file *f
 void writer_install(struct writer *w, const struct install *in)
 {
     struct checkpoint cp;
-    struct catalog *old = w->catalog;
+    struct fileset *old = w->fileset;
     struct tail tail;
     writer_flush(w);
     writer_die_if(w, tail_open(w->env, w->data_dir, old->files, in, &tail, &w->em),
@@ -312,16 +312,16 @@ void writer_install(struct writer *w, const struct install *in)
     }
     writer_close_files(w);
     if (has_tail && tail.file.at + 1 < filelist_count(in->files)) {
-        writer_complete_index(w, catalog_newest(old)->file, tail.file.size);
+        writer_complete_index(w, fileset_newest(old)->file, tail.file.size);
     }
     purge_finish(w);
     writer_die_if(w, install_apply(w->env, w->data_dir, in, w->list, &cp, &w->em),
                   "install fetched files in", w->binlog_dir);
-    writer_die_if(w, catalog_load(w->binlog_dir, old, in->files, &w->catalog, &w->em),
+    writer_die_if(w, fileset_load(w->binlog_dir, old, in->files, &w->fileset, &w->em),
                   "read the fetched list of files of", w->binlog_dir);
     writer_continue(w, &cp);
     if (cp.n) {
-        writer_die_if(w, writer_index_resume(w, catalog_newest(w->catalog)->file, &cp, &w->em),
+        writer_die_if(w, writer_index_resume(w, fileset_newest(w->fileset)->file, &cp, &w->em),
                       "build the index of the newest file in", w->binlog_dir);
     }
     purge_begin(w, old);

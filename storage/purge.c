@@ -3,7 +3,7 @@
  *
  * Happy path: a new list without these files is written beside the old one, and a checkpoint that
  * names the new list. Then the text file with the names (.index) is replaced, and readers get a
- * catalog without the files. Last, the files are unlinked with their indexes, a few at a time
+ * file set without the files. Last, the files are unlinked with their indexes, a few at a time
  * between other jobs. If all files of an era are purged, the text file with their names is unlinked
  * too. A reader that has a purged file open can read it to its end.
  *
@@ -134,7 +134,7 @@ void purge_finish(struct writer *w)
     w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
 }
 
-void purge_make_way(struct writer *w, const struct catalog_file *file)
+void purge_make_way(struct writer *w, const struct fileset_file *file)
 {
     const struct purge *p = w->purging;
     size_t at;
@@ -143,11 +143,11 @@ void purge_make_way(struct writer *w, const struct catalog_file *file)
     }
 }
 
-void purge_begin(struct writer *w, struct catalog *old)
+void purge_begin(struct writer *w, struct fileset *old)
 {
-    w->purging = purge_new(w, filelist_ref(old->files), w->list - 1, w->catalog->files);
-    catalog_unref(old);
-    catalog_send(w);
+    w->purging = purge_new(w, filelist_ref(old->files), w->list - 1, w->fileset->files);
+    fileset_unref(old);
+    fileset_send(w);
     env_post_run(w->env, &w->purging->msg, purge_on_turn);
 }
 
@@ -193,26 +193,26 @@ int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, stru
 void writer_purge(struct writer *w, const struct store_job *job)
 {
     size_t at, first = job->kept.n;
-    if (!filelist_find_local(w->catalog->files, job->file->era, job->file->name, &at) ||
+    if (!filelist_find_local(w->fileset->files, job->file->era, job->file->name, &at) ||
         at < job->kept.n) {
         env_fatal(
             w->env,
             "storage: the log purges the files before %s at index %llu, but that file is missing",
             job->file->path, (unsigned long long)job->index);
     }
-    if (at == job->kept.n && at == filelist_first_local(w->catalog->files)) {
+    if (at == job->kept.n && at == filelist_first_local(w->fileset->files)) {
         return;
     }
     writer_flush(w);
     purge_finish(w);
-    struct catalog *old = w->catalog;
-    int rv = catalog_purge(old, at, job->kept, &w->catalog, &w->em);
+    struct fileset *old = w->fileset;
+    int rv = fileset_purge(old, at, job->kept, &w->fileset, &w->em);
     writer_die_if(w, rv, "shorten the list of files in", w->binlog_dir);
-    rv = checkpoint_put_list(w->env, w->binlog_dir, w->list + 1, w->catalog->files, &w->em);
+    rv = checkpoint_put_list(w->env, w->binlog_dir, w->list + 1, w->fileset->files, &w->em);
     writer_die_if(w, rv, "write the list of files in", w->binlog_dir);
     w->list++;
     writer_checkpoint(w, job->index);
-    writer_die_if(w, purge_names(w->env, w->binlog_dir, w->catalog->files, &first, &w->em),
+    writer_die_if(w, purge_names(w->env, w->binlog_dir, w->fileset->files, &first, &w->em),
                   "write the list of names in", w->binlog_dir);
     purge_begin(w, old);
 }
@@ -266,7 +266,7 @@ static void older_set_file(struct store_age_search *older, const struct filelist
 
 void writer_find_older(struct writer *w, struct store_age_search *older)
 {
-    const struct filelist *files = w->catalog->files;
+    const struct filelist *files = w->fileset->files;
     struct filelist_walk walk;
     size_t at;
     older->more = false;

@@ -75,26 +75,26 @@ void reader_close_file(struct reader *r)
     reader_forget_hashes(r);
     env_close(r->handle);
     r->handle = NULL;
-    catalog_file_unref(r->file);
+    fileset_file_unref(r->file);
     r->file = NULL;
 }
 
 /* Opens the bytes of a file, wherever they are now. */
-static int open_handle(struct reader *r, struct catalog_file *file, struct env_file **handle,
+static int open_handle(struct reader *r, struct fileset_file *file, struct env_file **handle,
                        struct errmsg *em)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     *handle = NULL;
-    if (catalog_place(r->sub->catalog, file->ordinal) != FILE_ARCHIVED) {
+    if (fileset_place(r->sub->fileset, file->ordinal) != FILE_ARCHIVED) {
         int rv = env_open(r->sub->env, file->path, ENV_READ, handle, em);
         if (rv != E_NOTFOUND) {
             return rv;
         }
-        /* Either the file was purged, and the newest catalog says so, or it is missing. */
+        /* Either the file was purged, and the newest file set says so, or it is missing. */
         (void)store_sub_visible_end(r->sub, &end, &offset);
     }
-    switch (catalog_place(r->sub->catalog, file->ordinal)) {
+    switch (fileset_place(r->sub->fileset, file->ordinal)) {
     case FILE_ARCHIVED: *handle = cache_file_open(r->sub, file, r->handle, r->by_gtid); return 0;
     case FILE_LOST: return err_set(em, READER_PURGED, "%s was purged", file->path);
     case FILE_LOCAL: break;
@@ -107,9 +107,9 @@ static int open_handle(struct reader *r, struct catalog_file *file, struct env_f
 /* Loads into r->held the GTIDs that the cluster had when the era of the file began: the state
  * before the era's first file. If that file was purged, takes the state before the oldest file that
  * is left. */
-static int reader_load_held(struct reader *r, struct catalog_file *file, struct errmsg *em)
+static int reader_load_held(struct reader *r, struct fileset_file *file, struct errmsg *em)
 {
-    const struct filelist *files = r->sub->catalog->files;
+    const struct filelist *files = r->sub->fileset->files;
     size_t at;
     if (r->held_era == file->era) {
         return 0;
@@ -129,10 +129,10 @@ static int reader_load_held(struct reader *r, struct catalog_file *file, struct 
 }
 
 /* Opens the file at its first event. The limit is not known yet. */
-int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg *em)
+int reader_open_file(struct reader *r, struct fileset_file *file, struct errmsg *em)
 {
     struct env_file *handle;
-    unsigned generation = r->sub->catalog->generation;
+    unsigned generation = r->sub->fileset->generation;
     int rv = open_handle(r, file, &handle, em);
     if (!rv && (rv = scan_magic(handle, file->path, em)) == READER_CORRUPT &&
         !cache_file_is(handle)) {
@@ -142,7 +142,7 @@ int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg 
         env_close(handle);
         return rv;
     }
-    catalog_file_ref(file);
+    fileset_file_ref(file);
     reader_close_file(r);
     r->file = file;
     r->handle = handle;
@@ -157,7 +157,7 @@ int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg 
 }
 
 /* Opens the file after the current one, and continues there. */
-static int reader_enter_file(struct reader *r, struct catalog_file *next, struct errmsg *em)
+static int reader_enter_file(struct reader *r, struct fileset_file *next, struct errmsg *em)
 {
     if (!r->by_gtid && next->era != r->file->era) {
         /* a reader by position stops at the end of every era, even if it came from an older one */
@@ -179,18 +179,18 @@ static int reader_enter_file(struct reader *r, struct catalog_file *next, struct
 
 static int reader_enter_next_file(struct reader *r, struct errmsg *em)
 {
-    struct catalog_entry next;
+    struct fileset_entry next;
     if (txn_is_open(&r->txn)) {
         return reader_at_fault(r, err_set(em, READER_CORRUPT, "the file ends inside a transaction"),
                                em);
     }
-    int rv = catalog_by_ordinal(r->sub->catalog, r->file->ordinal + 1, &next, em);
-    if (rv == E_NOTFOUND || catalog_place(r->sub->catalog, r->file->ordinal + 1) == FILE_LOST) {
-        catalog_entry_drop(&next);
+    int rv = fileset_by_ordinal(r->sub->fileset, r->file->ordinal + 1, &next, em);
+    if (rv == E_NOTFOUND || fileset_place(r->sub->fileset, r->file->ordinal + 1) == FILE_LOST) {
+        fileset_entry_drop(&next);
         return err_set(em, READER_PURGED, "the file after %s was purged", r->file->path);
     }
     rv = rv ? rv : reader_enter_file(r, next.file, em);
-    catalog_entry_drop(&next);
+    fileset_entry_drop(&next);
     return rv;
 }
 
@@ -198,11 +198,11 @@ static int reader_enter_next_file(struct reader *r, struct errmsg *em)
  * begins with the same bytes and may be longer. */
 static int reader_reopen_file(struct reader *r, struct errmsg *em)
 {
-    if (r->generation == r->sub->catalog->generation) {
+    if (r->generation == r->sub->fileset->generation) {
         return 0;
     }
     struct env_file *handle;
-    unsigned generation = r->sub->catalog->generation;
+    unsigned generation = r->sub->fileset->generation;
     int rv = open_handle(r, r->file, &handle, em);
     if (!rv) {
         env_close(r->handle);
@@ -216,7 +216,7 @@ static int reader_reopen_file(struct reader *r, struct errmsg *em)
 int reader_find_readable(struct reader *r, struct errmsg *em)
 {
     while (r->at >= r->limit) {
-        const struct catalog_entry *end;
+        const struct fileset_entry *end;
         uint64_t offset;
         if (!store_sub_visible_end(r->sub, &end, &offset)) {
             return 0;
@@ -318,8 +318,8 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
                         bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
                         struct errmsg *em)
 {
-    const struct catalog_file *file = r->file;
-    const struct catalog_entry *end;
+    const struct fileset_file *file = r->file;
+    const struct fileset_entry *end;
     const struct store *store = r->sub->store;
     uint64_t size;
     if (!store_sub_visible_end(r->sub, &end, &size)) {

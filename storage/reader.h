@@ -10,13 +10,13 @@
 
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 
 struct reader;
 
 /* Errors of reader_open_* and reader_next. */
 enum {
-    READER_NOT_YET = E_AGAIN,         /* there is no catalog or no file yet */
+    READER_NOT_YET = E_AGAIN,         /* there is no file set or no file yet */
     READER_UNKNOWN_FILE = E_NOTFOUND, /* the file does not exist */
     READER_BAD_POSITION = E_INVALID,  /* the position is below 4, or no event begins there */
     READER_BEYOND = E_TOOBIG,         /* the position is after the visible end of the file */

@@ -30,9 +30,9 @@ struct awaited {
 struct reader {
     struct store_sub *sub;
     /* the current file */
-    struct catalog_file *file; /* the reader holds one reference */
+    struct fileset_file *file; /* the reader holds one reference */
     struct env_file *handle;
-    unsigned generation; /* generation of the catalog when the file was opened */
+    unsigned generation; /* generation of the file set when the file was opened */
     uint64_t at;         /* offset of the next event */
     /* The file can be read up to here. When the reader gets there, it asks for the new limit. */
     uint64_t limit;
@@ -110,7 +110,7 @@ int reader_at_fault(struct reader *r, int rv, struct errmsg *em);
 /* Reports damage to the loop if `rv` is READER_CORRUPT. */
 void reader_tell_damage(const struct reader *r, int rv, const struct errmsg *em);
 /* Opens the file at its first event. If its bytes cannot be read, the reader stays where it is. */
-int reader_open_file(struct reader *r, struct catalog_file *file, struct errmsg *em);
+int reader_open_file(struct reader *r, struct fileset_file *file, struct errmsg *em);
 void reader_close_file(struct reader *r);
 /* Returns 1 if there is something to read at r->at, 0 at the watermark. */
 int reader_find_readable(struct reader *r, struct errmsg *em);

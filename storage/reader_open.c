@@ -70,7 +70,7 @@ static int reader_walk_to(struct reader *r, uint64_t position, uint64_t *boundar
 }
 
 /* `size` is the visible size of the file. */
-static int reader_open_at(struct store_sub *sub, struct catalog_file *file, uint64_t size,
+static int reader_open_at(struct store_sub *sub, struct fileset_file *file, uint64_t size,
                           uint64_t position, enum begin_at how, struct reader **out,
                           struct errmsg *em)
 {
@@ -107,18 +107,18 @@ static int reader_open_named(struct store_sub *sub, uint64_t era, const char *fi
                              uint64_t position, enum begin_at how, struct reader **out,
                              struct errmsg *em)
 {
-    const struct catalog_entry *end;
-    struct catalog_entry entry;
+    const struct fileset_entry *end;
+    struct fileset_entry entry;
     uint64_t offset;
     if (!store_sub_visible_end(sub, &end, &offset)) {
         return err_set(em, READER_NOT_YET, "there are no binlog files yet");
     }
     bool first = !file || !file[0];
-    int rv = first ? catalog_first_of_era(sub->catalog, era, &entry, em)
-                   : catalog_find(sub->catalog, era, file, &entry, em);
+    int rv = first ? fileset_first_of_era(sub->fileset, era, &entry, em)
+                   : fileset_find(sub->fileset, era, file, &entry, em);
     if (!rv && (entry.file->ordinal > end->file->ordinal ||
-                catalog_place(sub->catalog, entry.file->ordinal) == FILE_LOST)) {
-        catalog_entry_drop(&entry);
+                fileset_place(sub->fileset, entry.file->ordinal) == FILE_LOST)) {
+        fileset_entry_drop(&entry);
         rv = E_NOTFOUND;
     }
     if (rv) {
@@ -128,7 +128,7 @@ static int reader_open_named(struct store_sub *sub, uint64_t era, const char *fi
     }
     uint64_t size = entry.file->ordinal == end->file->ordinal ? offset : entry.size;
     rv = reader_open_at(sub, entry.file, size, position, how, out, em);
-    catalog_entry_drop(&entry);
+    fileset_entry_drop(&entry);
     return rv;
 }
 
@@ -140,7 +140,7 @@ static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char 
     *out = NULL;
     file = file ? store_split_name(file, &era) : NULL;
     do {
-        /* Try again if the file was purged after it was looked up in the catalog. The catalog is
+        /* Try again if the file was purged after it was looked up in the file set. The file set is
          * newer by then and does not have the file. */
         rv = reader_open_named(sub, era, file, position, how, out, em);
     } while (rv == READER_PURGED);
@@ -161,7 +161,7 @@ int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, ui
 
 static void find_next_era(const struct reader *ended, struct filelist_file *first)
 {
-    const struct filelist *files = ended->sub->catalog->files;
+    const struct filelist *files = ended->sub->fileset->files;
     size_t at;
     CHECK(filelist_after_era(files, ended->file->era, &at));
     filelist_get(files, at, first);
@@ -302,17 +302,17 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
 
 /* Finds the newest visible file before which the replica lacks nothing. */
 static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
-                           struct catalog_entry *entry, struct errmsg *em)
+                           struct fileset_entry *entry, struct errmsg *em)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     struct filelist_file oldest;
     uint64_t offset;
     size_t at;
     if (!store_sub_visible_end(sub, &end, &offset)) {
         return err_set(em, READER_NOT_YET, "there are no binlog files yet");
     }
-    const struct filelist *files = sub->catalog->files;
-    size_t visible = (size_t)(end->file->ordinal - sub->catalog->first) + 1;
+    const struct filelist *files = sub->fileset->files;
+    size_t visible = (size_t)(end->file->ordinal - sub->fileset->first) + 1;
     int rv = 0;
     if (gtid_set_flavour(have) == FLAVOUR_MARIADB) {
         rv = refuse_hidden_domains(files, visible, have, true, em);
@@ -320,19 +320,19 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     }
     rv = rv ? rv : filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||
-        (!rv && catalog_place(sub->catalog, sub->catalog->first + at) == FILE_LOST)) {
+        (!rv && fileset_place(sub->fileset, sub->fileset->first + at) == FILE_LOST)) {
         filelist_get(files, filelist_after_gap(files), &oldest);
         return err_set(em, READER_PURGED,
                        "the requested transactions were purged: %s is the oldest file",
                        oldest.name);
     }
-    return rv ? rv : catalog_at(sub->catalog, at, entry, em);
+    return rv ? rv : fileset_at(sub->fileset, at, entry, em);
 }
 
 int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct reader **out,
                      struct errmsg *em)
 {
-    struct catalog_entry entry;
+    struct fileset_entry entry;
     bool mariadb = gtid_set_flavour(have) == FLAVOUR_MARIADB;
     *out = NULL;
     struct reader *r = reader_new(sub);
@@ -346,7 +346,7 @@ int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct 
             return rv;
         }
         rv = reader_open_file(r, entry.file, em);
-        catalog_entry_drop(&entry);
+        fileset_entry_drop(&entry);
     } while (rv == READER_PURGED);
     if (!rv && mariadb) {
         r->arriving = r->file->era > 1;
@@ -392,7 +392,7 @@ static int add_up_to(struct reader *r, uint64_t position, struct gtid_set *state
 /* Reads the GTID list at the head of the file. It has the state of the binlog of the source that
  * wrote the file. The cluster's own state before the file may differ, because it also has the
  * transactions of older eras. NULL: the file has no such list. */
-static int read_state_at_head(struct store_sub *sub, const struct catalog_file *file,
+static int read_state_at_head(struct store_sub *sub, const struct fileset_file *file,
                               struct gtid_set **head, struct errmsg *em)
 {
     struct reader *r;

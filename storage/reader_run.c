@@ -101,7 +101,7 @@ static int part_of_events(struct reader *r, struct part **part, struct errmsg *e
     if (*part) {
         (*part)->bytes.len = at;
         /* a file that a reset has moved away may end inside a transaction */
-        (*part)->complete = at == left && r->file->ordinal >= r->sub->catalog->first;
+        (*part)->complete = at == left && r->file->ordinal >= r->sub->fileset->first;
     }
     return rv;
 }

@@ -34,7 +34,7 @@ enum { PART = 64 << 10 };
 
 int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em)
 {
-    if (catalog_sealed_size(r->sub->catalog, r->file->ordinal, size)) {
+    if (fileset_sealed_size(r->sub->fileset, r->file->ordinal, size)) {
         return 0;
     }
     return env_size(r->handle, size, em); /* the file was removed while it was being read */
@@ -45,7 +45,7 @@ int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em)
 int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data,
                       struct errmsg *em)
 {
-    const struct catalog_file *file = r->file;
+    const struct fileset_file *file = r->file;
     LOCAL_STR(path) = index_path(r->sub->store->index_dir, file->era, file->name);
     int rv = cache_file_is(r->handle) ? cache_file_read_index(r->handle, data, em)
                                       : env_read_file(r->sub->env, path, data, NULL);
@@ -93,7 +93,7 @@ static void reader_take_hashes(struct reader *r, const struct buf *index, uint64
 /* Loads the hashes from the index as it is now. */
 static int reader_load_hashes(struct reader *r, struct errmsg *em)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t size;
     bool bare = r->format.checksum == CHECKSUM_NONE;
     if (cache_file_is(r->handle)) { /* each of its blocks is verified when it is opened */
@@ -114,7 +114,7 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
     if (!there) {
         reader_take_hashes(r, &index, size);
     }
-    if (there && catalog_place(r->sub->catalog, r->file->ordinal) == FILE_ARCHIVED) {
+    if (there && fileset_place(r->sub->fileset, r->file->ordinal) == FILE_ARCHIVED) {
         /* The file was purged with its index while it was open. The archive has both. */
         env_close(r->handle);
         r->handle = cache_file_open(r->sub, r->file, NULL, r->by_gtid);

@@ -32,7 +32,7 @@ static void rebuild_free(struct rebuild *job)
 {
     scan_close(job->scan);
     index_builder_free(job->builder);
-    catalog_file_unref(job->file);
+    fileset_file_unref(job->file);
     mem_free(job);
 }
 
@@ -50,7 +50,7 @@ void rebuild_drop_all(struct writer *w)
 static int rebuild_begin(struct rebuild *job, struct errmsg *em)
 {
     const struct store_options *o = &job->store->options;
-    const struct catalog_file *file = job->file;
+    const struct fileset_file *file = job->file;
     job->builder = index_builder_new(file->era, file->name, o->index_step, o->index_block);
     env_log(job->store->env, ENV_INFO, "rebuilding index file=%s bytes=%llu", file->path,
             (unsigned long long)job->size);
@@ -61,7 +61,7 @@ static int rebuild_begin(struct rebuild *job, struct errmsg *em)
 static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
 {
     struct env *env = job->store->env;
-    const struct catalog_file *file = job->file;
+    const struct fileset_file *file = job->file;
     index_builder_seal(job->builder);
     const struct buf *out = index_builder_out(job->builder);
     LOCAL_STR(path) = index_path(job->store->index_dir, file->era, file->name);
@@ -77,7 +77,7 @@ static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
 static int rebuild_check_sum(struct writer *w, const struct rebuild *job, struct errmsg *em)
 {
     struct filelist_file file;
-    filelist_get(w->catalog->files, (size_t)(job->file->ordinal - w->catalog->first), &file);
+    filelist_get(w->fileset->files, (size_t)(job->file->ordinal - w->fileset->first), &file);
     if (file.sum && file.sum != scan_sum(job->scan)) {
         return err_set(em, E_CORRUPT, "%s: checksum mismatch with the cluster's manifest",
                        job->file->path);
@@ -103,7 +103,7 @@ static void rebuild_end(struct writer *w, struct rebuild *job, int rv, const str
         env_post_run(w->env, &w->rebuilds->msg, rebuild_step);
     }
     rebuild_free(job);
-    catalog_wake(w);
+    fileset_wake(w);
 }
 
 static void rebuild_step(struct env_msg *msg)
@@ -117,7 +117,7 @@ static void rebuild_step(struct env_msg *msg)
         return;
     }
     if (job->file->ordinal <
-        w->catalog->first + filelist_first_local(w->catalog->files)) { /* the file was purged */
+        w->fileset->first + filelist_first_local(w->fileset->files)) { /* the file was purged */
         rebuild_end(w, job, 0, &em);
         return;
     }
@@ -151,7 +151,7 @@ static void rebuild_enqueue(struct env_msg *msg)
         rebuild_free(job);
         if (known) {
             /* The reader may have missed the wake-up that followed the failed attempt. */
-            catalog_wake(w);
+            fileset_wake(w);
         }
         return;
     }
@@ -162,18 +162,18 @@ static void rebuild_enqueue(struct env_msg *msg)
     }
 }
 
-bool rebuild_ask(struct store *store, struct catalog_file *file, uint64_t size)
+bool rebuild_ask(struct store *store, struct fileset_file *file, uint64_t size)
 {
     if (rebuild_has_failed(store, file->ordinal)) {
         return false;
     }
-    struct rebuild *job = MEM_NEW(struct rebuild, .store = store, .file = catalog_file_ref(file),
+    struct rebuild *job = MEM_NEW(struct rebuild, .store = store, .file = fileset_file_ref(file),
                                   .size = size);
     env_post_run(store->env, &job->msg, rebuild_enqueue);
     return true;
 }
 
-void rebuild_again(struct store *store, struct catalog_file *file, uint64_t size)
+void rebuild_again(struct store *store, struct fileset_file *file, uint64_t size)
 {
     for (size_t i = 0; i < DAMAGED_MAX; i++) {
         if (atomic_load(&store->damaged[i]) == file->ordinal) {
@@ -181,6 +181,6 @@ void rebuild_again(struct store *store, struct catalog_file *file, uint64_t size
         }
     }
     rebuild_enqueue(
-        &MEM_NEW(struct rebuild, .store = store, .file = catalog_file_ref(file), .size = size)
+        &MEM_NEW(struct rebuild, .store = store, .file = fileset_file_ref(file), .size = size)
              ->msg);
 }

@@ -149,23 +149,23 @@ static int reset_finish(struct writer *w, uint64_t list, struct errmsg *em)
 void writer_reset(struct writer *w, const struct store_job *job)
 {
     struct reset_note note = {.list = w->list + 1};
-    struct catalog *old = w->catalog;
+    struct fileset *old = w->fileset;
     snprintf(note.keep, sizeof note.keep, "%s", job->keep);
     purge_finish(w);
     writer_checkpoint(w, job->index - 1); /* so that the files are complete when they are moved */
     writer_die_if(w, write_note(w, &note, &w->em), "move the files of", w->binlog_dir);
     writer_close_files(w);
-    w->catalog = catalog_after_reset(old);
-    int rv = checkpoint_put_list(w->env, w->binlog_dir, note.list, w->catalog->files, &w->em);
+    w->fileset = fileset_after_reset(old);
+    int rv = checkpoint_put_list(w->env, w->binlog_dir, note.list, w->fileset->files, &w->em);
     writer_die_if(w, rv, "write the list of files in", w->binlog_dir);
     w->list = note.list;
     w->end = w->boundary = 0;
     writer_checkpoint(w, job->index);
-    catalog_send(w);
+    fileset_send(w);
     rv = reset_move_all(w, old->files, note.keep, &w->em);
     rv = rv ? rv : reset_finish(w, note.list, &w->em);
     writer_die_if(w, rv, "move the files of", w->binlog_dir);
-    catalog_unref(old);
+    fileset_unref(old);
 }
 
 /* ---- at the start ---- */

@@ -34,7 +34,7 @@ static void set_place(struct search_place *place, uint64_t era, const char *file
 
 int search_end(struct store_sub *sub, struct search_place *place, struct errmsg *em)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     if (!store_sub_visible_end(sub, &end, &offset)) {
         return err_set(em, READER_NOT_YET, "there are no binlog files yet");
@@ -47,10 +47,10 @@ bool search_is_before(struct store_sub *sub, const struct search_place *a,
                       const struct search_place *b)
 {
     size_t a_at, b_at;
-    if (!filelist_find(sub->catalog->files, b->era, b->file, &b_at)) {
+    if (!filelist_find(sub->fileset->files, b->era, b->file, &b_at)) {
         return false;
     }
-    return !filelist_find(sub->catalog->files, a->era, a->file, &a_at) || a_at < b_at ||
+    return !filelist_find(sub->fileset->files, a->era, a->file, &a_at) || a_at < b_at ||
            (a_at == b_at && a->offset < b->offset);
 }
 
@@ -60,11 +60,11 @@ uint64_t search_bytes_after(struct store_sub *sub, const struct search_place *pl
     struct filelist_walk w;
     size_t at;
     if (search_end(sub, &end, NULL) ||
-        !filelist_find(sub->catalog->files, place->era, place->file, &at)) {
+        !filelist_find(sub->fileset->files, place->era, place->file, &at)) {
         return 0;
     }
     uint64_t bytes = end.offset; /* the list has no size for the newest file */
-    filelist_walk_begin(&w, sub->catalog->files, at);
+    filelist_walk_begin(&w, sub->fileset->files, at);
     while (filelist_walk_next(&w)) {
         bytes += w.file.size;
     }
@@ -133,7 +133,7 @@ int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct sea
     if (rv) {
         return rv;
     }
-    const struct filelist *files = sub->catalog->files;
+    const struct filelist *files = sub->fileset->files;
     filelist_find(files, place->era, place->file, &at);
     rv = filelist_search(files, at + 1, has_none, (void *)gtids, &at, em);
     if (rv && rv != E_NOTFOUND) {
@@ -213,7 +213,7 @@ static int next_transaction(struct time_search *s, struct reader *r, struct sear
         struct event_gtid g;
         int rv = reader_find_readable(r, s->em);
         if (rv != 1) {
-            bool is_at_gap = rv == READER_PURGED && r->file->ordinal >= s->sub->catalog->first;
+            bool is_at_gap = rv == READER_PURGED && r->file->ordinal >= s->sub->fileset->first;
             return rv == READER_ERA_END || is_at_gap ? 0 : rv;
         }
         rv = reader_step(r, false, &ev, &show, s->em);
@@ -385,10 +385,10 @@ int search_time(struct store_sub *sub, uint32_t since, struct search_place *plac
     if (rv) {
         return rv;
     }
-    /* the readers may switch `sub` to a newer catalog */
-    struct catalog *catalog = catalog_ref(sub->catalog);
+    /* the readers may switch `sub` to a newer file set */
+    struct fileset *fileset = fileset_ref(sub->fileset);
     struct time_search s = {
-        .sub = sub, .files = catalog->files, .since = since, .em = em, .index.max = INDEX_MAX};
+        .sub = sub, .files = fileset->files, .since = since, .em = em, .index.max = INDEX_MAX};
     if (since) {
         rv = search_eras(&s, place);
     } else {
@@ -398,6 +398,6 @@ int search_time(struct store_sub *sub, uint32_t since, struct search_place *plac
         place->is_first = true;
     }
     buf_free(&s.index);
-    catalog_unref(catalog);
+    fileset_unref(fileset);
     return rv;
 }

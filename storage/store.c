@@ -32,7 +32,7 @@ enum { ROOM_MIN = 4 << 20, ROOM_MAX = 64 << 20, LATE_MS = 400 };
 
 static void store_free(struct store *store)
 {
-    catalog_unref(store->writer.catalog);
+    fileset_unref(store->writer.fileset);
     mem_free(store->writer.data_dir);
     mem_free(store->writer.binlog_dir);
     mem_free(store->index_dir);
@@ -46,11 +46,11 @@ static int store_open_files(struct store *store, struct checkpoint *cp, struct e
     struct filelist *files;
     int rv = recover(w, cp, &files, em);
     if (!rv) {
-        rv = catalog_load(w->binlog_dir, NULL, files, &w->catalog, em);
+        rv = fileset_load(w->binlog_dir, NULL, files, &w->fileset, em);
         filelist_unref(files);
     }
     if (!rv && cp->n > 0) {
-        rv = writer_index_resume(w, catalog_newest(w->catalog)->file, cp, em);
+        rv = writer_index_resume(w, fileset_newest(w->fileset)->file, cp, em);
     }
     return checkpoint_advise_replace(rv, em);
 }
@@ -242,7 +242,7 @@ static void store_run_job(struct env_msg *msg)
             break;
         }
     }
-    catalog_file_unref(job->file);
+    fileset_file_unref(job->file);
     job->file = NULL;
     writer_finish_jobs(w, job);
 }
@@ -302,7 +302,7 @@ static void store_do(struct store *store, const struct store_job *content)
 void store_file(struct store *store, uint64_t index, uint32_t sum, uint64_t era, const char *name,
                 const struct gtid_set *state_before)
 {
-    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, state_before);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, state_before);
     store_do(store,
              &(struct store_job){.kind = JOB_FILE, .index = index, .sum = sum, .file = file});
 }
@@ -332,7 +332,7 @@ void store_cut(struct store *store, uint64_t index, uint64_t boundary)
 void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name,
                  struct filelist_kept kept)
 {
-    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
     damage_purge(store, era, name);
     store_do(store,
              &(struct store_job){.kind = JOB_PURGE, .index = index, .file = file, .kept = kept});
@@ -378,14 +378,14 @@ void store_drain(struct store *store, void (*done)(void *arg), void *arg)
 void store_begin_repair(struct store *store, uint64_t era, const char *name,
                         void (*done)(void *arg), void *arg)
 {
-    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
     store_do(store,
              &(struct store_job){.kind = JOB_BEGIN_REPAIR, .file = file, .done = done, .arg = arg});
 }
 
 void store_end_repair(struct store *store, uint64_t era, const char *name)
 {
-    struct catalog_file *file = catalog_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
     store_drop_damage(store, era, name);
     store_do(store, &(struct store_job){.kind = JOB_END_REPAIR, .file = file});
 }

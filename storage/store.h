@@ -4,7 +4,7 @@
  * The daemon owns the store. store_open, all jobs and store_close are called on the loop. Callbacks
  * run there too, in the order of the calls, and never inside the call that registered them. The
  * work itself is done on a dedicated thread (the env "storage"), so the loop never waits for a
- * disk. Readers do not use jobs: they subscribe (storage/catalog.h) and read (storage/reader.h).
+ * disk. Readers do not use jobs: they subscribe (storage/fileset.h) and read (storage/reader.h).
  *
  * Jobs come in the order in which raft applied the entries. Each job has the raft index of its
  * entry; one index may have several jobs. A job at or below the checkpoint's index was done before

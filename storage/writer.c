@@ -24,15 +24,15 @@
 
 #include <string.h>
 
-static struct catalog_file *writer_newest_file(struct writer *w)
+static struct fileset_file *writer_newest_file(struct writer *w)
 {
-    const struct catalog_entry *entry = catalog_newest(w->catalog);
+    const struct fileset_entry *entry = fileset_newest(w->fileset);
     return entry ? entry->file : NULL;
 }
 
 static const char *writer_newest_path(struct writer *w)
 {
-    struct catalog_file *file = writer_newest_file(w);
+    struct fileset_file *file = writer_newest_file(w);
     return file ? file->path : "(no file yet)";
 }
 
@@ -78,13 +78,13 @@ void writer_close_files(struct writer *w)
 
 void writer_publish(struct writer *w)
 {
-    struct catalog_file *file = writer_newest_file(w);
+    struct fileset_file *file = writer_newest_file(w);
     uint64_t watermark = file ? watermark_of(file->ordinal, w->boundary) : 0;
     uint64_t before = atomic_exchange(&w->store->watermark, watermark);
     /* while there are files, the watermark never goes back: readers may have read up to `before` */
     CHECK(watermark >= before || !file);
     if (watermark != before) {
-        catalog_wake(w);
+        fileset_wake(w);
     }
 }
 
@@ -138,7 +138,7 @@ void writer_flush(struct writer *w)
 static void save_checkpoint(struct writer *w, uint64_t index, uint64_t size)
 {
     struct checkpoint cp = {.index = index};
-    checkpoint_name_files(&cp, w->list, w->catalog->files);
+    checkpoint_name_files(&cp, w->list, w->fileset->files);
     cp.size = cp.n ? size : 0;
     cp.boundary = cp.n ? w->boundary : 0;
     writer_die_if(w, checkpoint_save(w->env, w->binlog_dir, &cp, &w->em), "write the checkpoint in",
@@ -182,7 +182,7 @@ static void append_name(struct writer *w, const char *dir, const char *name)
     writer_die_if(w, env_sync(f, &w->em), "sync", path);
 }
 
-static void create_file(struct writer *w, const struct catalog_file *file)
+static void create_file(struct writer *w, const struct fileset_file *file)
 {
     LOCAL_STR(dir) = dirs_era(w->binlog_dir, file->era);
     writer_die_if(w, dirs_make_era(w->env, w->binlog_dir, file->era, &w->em), "make", dir);
@@ -205,7 +205,7 @@ void writer_add_file(struct writer *w, struct store_job *job)
         env_fatal(w->env, "storage: the log creates a file with the invalid name %s at index %llu",
                   job->file->path, (unsigned long long)job->index);
     }
-    if (filelist_find(w->catalog->files, job->file->era, job->file->name, &at)) {
+    if (filelist_find(w->fileset->files, job->file->era, job->file->name, &at)) {
         env_fatal(w->env, "storage: the log creates %s at index %llu, but that file exists already",
                   job->file->path, (unsigned long long)job->index);
     }
@@ -219,22 +219,22 @@ void writer_add_file(struct writer *w, struct store_job *job)
     writer_index_seal(w);
     sync_newest(w);
     close_newest(w);
-    struct catalog *next = catalog_extend(w->catalog, w->end, job->sum, job->file);
+    struct fileset *next = fileset_extend(w->fileset, w->end, job->sum, job->file);
     /* Add the file to the list on disk before it is created. Then a restart after a crash knows
      * which file to remove. */
     writer_die_if(w,
                   checkpoint_extend_list(w->env, w->binlog_dir, w->list,
-                                         filelist_size(w->catalog->files), next->files, &w->em),
+                                         filelist_size(w->fileset->files), next->files, &w->em),
                   "write the list of files in", w->binlog_dir);
     create_file(w, job->file);
     job->file = NULL;
-    catalog_unref(w->catalog);
-    w->catalog = next;
+    fileset_unref(w->fileset);
+    w->fileset = next;
     w->end = w->boundary = EVENT_MAGIC_SIZE;
     w->written_behind = 0;
     w->dirty = true;
     CHECK(writer_newest_file(w)->ordinal >> (64 - WATERMARK_OFFSET_BITS) == 0);
-    catalog_send(w);
+    fileset_send(w);
     writer_publish(w);
 }
 
@@ -339,8 +339,8 @@ void writer_close(struct writer *w)
     w->closing = true;
     rebuild_drop_all(w);
     w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
-    catalog_unref(w->catalog);
-    w->catalog = NULL;
+    fileset_unref(w->fileset);
+    w->fileset = NULL;
     mem_free(w->run);
     w->run = NULL;
 }

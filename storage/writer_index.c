@@ -74,7 +74,7 @@ void writer_index_sync(struct writer *w)
     }
 }
 
-void writer_index_begin(struct writer *w, const struct catalog_file *file, const uint8_t *bytes,
+void writer_index_begin(struct writer *w, const struct fileset_file *file, const uint8_t *bytes,
                         size_t n)
 {
     const struct store *store = w->store;
@@ -147,7 +147,7 @@ void writer_index_seal(struct writer *w)
 /* ---- at the start ---- */
 
 /* Continues the index on disk as far as it can be used; otherwise begins a new one. */
-static struct index_builder *load_or_begin_index(struct writer *w, const struct catalog_file *file,
+static struct index_builder *load_or_begin_index(struct writer *w, const struct fileset_file *file,
                                                  const struct checkpoint *cp,
                                                  struct env_file *bytes, size_t *kept)
 {
@@ -216,7 +216,7 @@ static int write_resumed_index(struct writer *w, uint64_t era, uint64_t kept, st
 }
 
 /* Called on the loop while the store opens, or on the storage thread after an installation. */
-static void add_file_damage(struct writer *w, const struct catalog_file *file,
+static void add_file_damage(struct writer *w, const struct fileset_file *file,
                             const struct errmsg *em)
 {
     if (w->env != w->store->loop) {
@@ -226,7 +226,7 @@ static void add_file_damage(struct writer *w, const struct catalog_file *file,
     store_note_damage(w->store, file->era, file->name, em ? em->text : "");
 }
 
-int writer_index_resume(struct writer *w, const struct catalog_file *file,
+int writer_index_resume(struct writer *w, const struct fileset_file *file,
                         const struct checkpoint *cp, struct errmsg *em)
 {
     struct writer_index *x = &w->index;

@@ -18,24 +18,24 @@ int writer_restore_size(struct writer *w, uint64_t era, const char *path, uint64
     return rv ? rv : dirs_sync(w->env, dirs_era(w->binlog_dir, era), em);
 }
 
-static bool find_local_file(struct writer *w, const struct catalog_file *file,
-                            struct catalog_entry *entry)
+static bool find_local_file(struct writer *w, const struct fileset_file *file,
+                            struct fileset_entry *entry)
 {
     size_t at;
     writer_flush(w);
-    return filelist_find_local(w->catalog->files, file->era, file->name, &at) &&
-           !catalog_at(w->catalog, at, entry, NULL);
+    return filelist_find_local(w->fileset->files, file->era, file->name, &at) &&
+           !fileset_at(w->fileset, at, entry, NULL);
 }
 
-void writer_begin_repair(struct writer *w, const struct catalog_file *file)
+void writer_begin_repair(struct writer *w, const struct fileset_file *file)
 {
-    struct catalog_entry entry;
+    struct fileset_entry entry;
     if (!find_local_file(w, file, &entry)) {
         return;
     }
     bool is_sealed = entry.sealed;
     uint64_t size = is_sealed ? entry.size : w->end;
-    catalog_entry_drop(&entry);
+    fileset_entry_drop(&entry);
     writer_die_if(w, writer_restore_size(w, file->era, file->path, size, &w->em), "repair",
                   file->path);
     if (!is_sealed) { /* the open file may be one that was deleted */
@@ -45,9 +45,9 @@ void writer_begin_repair(struct writer *w, const struct catalog_file *file)
     }
 }
 
-void writer_end_repair(struct writer *w, const struct catalog_file *file)
+void writer_end_repair(struct writer *w, const struct fileset_file *file)
 {
-    struct catalog_entry entry;
+    struct fileset_entry entry;
     if (!find_local_file(w, file, &entry)) {
         return;
     }
@@ -60,6 +60,6 @@ void writer_end_repair(struct writer *w, const struct catalog_file *file)
         rv = dirs_unlink(w->env, index_path(w->store->index_dir, file->era, file->name), &w->em);
         rv = rv ? rv : writer_index_resume(w, entry.file, &now, &w->em);
     }
-    catalog_entry_drop(&entry);
+    fileset_entry_drop(&entry);
     writer_die_if(w, rv, "rebuild the index of", file->path);
 }

@@ -376,7 +376,7 @@ static int open_file(struct event_listing *l, const char *file, uint64_t positio
     struct search_place end;
     struct filelist_file oldest;
     if (!file && !search_end(sub, &end, NULL)) {
-        filelist_get(sub->catalog->files, filelist_first_local(sub->catalog->files), &oldest);
+        filelist_get(sub->fileset->files, filelist_first_local(sub->fileset->files), &oldest);
         file = oldest.era == end.era ? oldest.name : NULL;
     }
     return reader_open_position(sub, 0, file, position, &l->reader, em);

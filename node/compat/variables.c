@@ -80,7 +80,7 @@ GETTER(gtid_mode, "%s", call->session->view->gtids_off ? "OFF" : "ON")
 static bool read_newest_checksum(const struct sql_call *call, enum event_checksum *checksum)
 {
     struct store_sub *files = call->session->files;
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     struct reader *reader;
     struct reader_event event;
     struct errmsg em = {""};

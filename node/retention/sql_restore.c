@@ -66,7 +66,7 @@ void sql_show_restore(struct sql_call *call)
     if (!rv) {
         rv = !sub || search_end(sub, &end, NULL)
                  ? E_NOTFOUND
-                 : find_first_file(sub->catalog->files, backup, &at, &before, &em);
+                 : find_first_file(sub->fileset->files, backup, &at, &before, &em);
     }
     if (rv && rv != E_NOTFOUND) {
         sql_fail(call, ERROR_binlog_unreadable, "%s", em.text);
@@ -74,7 +74,7 @@ void sql_show_restore(struct sql_call *call)
     }
     struct table *table = table_for(ANSWER_RESTORE);
     if (!rv) {
-        put_first_file(table, sub->catalog->files, at, before);
+        put_first_file(table, sub->fileset->files, at, before);
     }
     reply_rows(call->reply, table);
 }

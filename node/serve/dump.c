@@ -229,7 +229,7 @@ static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
 
 static bool reads_old_file(const struct dump *d)
 {
-    const struct filelist *files = d->session->worker->sub.catalog->files;
+    const struct filelist *files = d->session->worker->sub.fileset->files;
     size_t at;
     return filelist_find(files, d->at_era, d->at_file, &at) && at + 1 < filelist_count(files);
 }

@@ -142,10 +142,10 @@ void dump_fail_purged(struct dump *d)
         fail_with_text(d, PLACE_NONE, MSG_MASTER_HAS_PURGED);
         return;
     }
-    const struct catalog *catalog = d->session->worker->sub.catalog;
+    const struct fileset *fileset = d->session->worker->sub.fileset;
     LOCAL_GTIDS(missing) = NULL;
-    if (catalog && catalog->n > 0) {
-        (void)filelist_before(catalog->files, filelist_after_gap(catalog->files), &missing, NULL);
+    if (fileset && fileset->n > 0) {
+        (void)filelist_before(fileset->files, filelist_after_gap(fileset->files), &missing, NULL);
     }
     missing = missing ? missing : gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_BUF(have, DUMP_ARTIFICIAL_MAX);

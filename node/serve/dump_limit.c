@@ -29,7 +29,7 @@ void dump_limit_set(struct dump *d)
 bool dump_limit_withholds(struct dump *d, const struct reader_event *ev)
 {
     const struct account_limit *limit = &d->limit;
-    const struct filelist *files = d->session->worker->sub.catalog->files;
+    const struct filelist *files = d->session->worker->sub.fileset->files;
     struct errmsg em;
     size_t at, last;
     bool is_beyond = false;

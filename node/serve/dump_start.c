@@ -61,7 +61,7 @@ static bool split_name(const char *name, size_t *base, unsigned long long *numbe
  * still grows. */
 static bool place_may_come(struct dump *d, bool new_file)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     size_t base, our_base;
     unsigned long long number, our_number;
@@ -96,7 +96,7 @@ static void wait_for_place(struct dump *d, const struct errmsg *why)
 void dump_put_stand_in(struct dump *d)
 {
     struct store_sub *sub = &d->session->worker->sub;
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     struct reader *reader;
     struct reader_event ev;
     struct errmsg em = {""};
@@ -151,7 +151,7 @@ static void reader_not_opened(struct dump *d, int rv, const struct errmsg *em)
         return;
     }
     switch (rv) {
-    case READER_NOT_YET: wait = !d->non_block || !d->session->worker->sub.catalog; break;
+    case READER_NOT_YET: wait = !d->non_block || !d->session->worker->sub.fileset; break;
     case READER_UNKNOWN_FILE: wait = !d->non_block && place_may_come(d, true); break;
     case READER_BEYOND: wait = !d->non_block && place_may_come(d, false); break;
     default: break;
@@ -258,7 +258,7 @@ static void reader_opened(struct dump *d)
  * log. */
 static bool is_other_flavour(struct dump *d)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     return d->have && store_sub_visible_end(&d->session->worker->sub, &end, &offset) &&
            end->file->state_before && gtid_set_flavour(end->file->state_before) != d->gtid_flavour;

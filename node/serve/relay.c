@@ -259,7 +259,7 @@ static void ask_for_position(struct relay *r)
 static int find_place(struct store_sub *files, const struct gtid_set *have,
                       struct sql_position *position, struct errmsg *em)
 {
-    const struct catalog_entry *newest;
+    const struct fileset_entry *newest;
     struct reader *reader = NULL;
     uint64_t era, end;
     const char *file;

@@ -11,7 +11,7 @@
 #include "node/serve/budget.h"
 #include "node/serve/serve.h"
 #include "protocol/policy/throttle.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 
 #include <pthread.h>
 #include <sys/queue.h>

@@ -14,7 +14,7 @@
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"
 #include "storage/store.h"
@@ -127,7 +127,7 @@ static void check_store(struct env *env)
     struct store_sub sub = {.owner = &gone};
     store_subscribe(store, &sub, env, ignore_change);
     memory_env_run(env);
-    filelist_walk_begin(&shown, sub.catalog->files, 0);
+    filelist_walk_begin(&shown, sub.fileset->files, 0);
     while (filelist_walk_next(&shown)) {
         MUST(filelist_find(files, shown.file.era, shown.file.name, &at));
     }

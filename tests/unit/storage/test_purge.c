@@ -217,8 +217,8 @@ static void a_start_in_a_purged_file_is_refused(void)
     UNIT_INT(reader_open_position(&f.sub, 1, files[0]->name, 4, &r, &em), READER_UNKNOWN_FILE);
     UNIT_INT(read_to_end_of(at_end, "", &shown), READER_PURGED);
     reader_close(at_end);
-    UNIT_UINT(f.sub.catalog->first, 5);
-    UNIT_UINT(f.sub.catalog->n, 2);
+    UNIT_UINT(f.sub.fileset->first, 5);
+    UNIT_UINT(f.sub.fileset->n, 2);
     purge_to(&f, 5);
     UNIT_INT(reader_open_position(&f.sub, 2, files[4]->name, 4, &r, &em), READER_UNKNOWN_FILE);
     UNIT_INT(reader_open_gtid(&f.sub, none, &r, &em), READER_PURGED);
@@ -232,8 +232,8 @@ static void a_start_in_a_purged_file_is_refused(void)
     close_fix(&f);
 }
 
-/* The new catalog is posted to the readers before a file is removed. If a reader with an older
- * catalog does not find a file, it looks for the new catalog and does not report damage. */
+/* The new file set is posted to the readers before a file is removed. If a reader with an older
+ * file set does not find a file, it looks for the new file set and does not report damage. */
 static void a_purge_between_two_looks_is_no_damage(void)
 {
     struct fix f;

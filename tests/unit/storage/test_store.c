@@ -4,7 +4,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"
 #include "storage/impl.h"
@@ -525,15 +525,15 @@ static void gone(struct store_sub *sub)
 /* Lists the visible files of one era (0: the newest one) with their visible sizes. */
 static const char *list(struct watcher *w, uint64_t era, struct buf *out)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     struct filelist_walk walk;
     buf_reset(out);
     if (!store_sub_visible_end(&w->sub, &end, &offset)) {
         return buf_cstr(out);
     }
-    size_t last = (size_t)(end->file->ordinal - w->sub.catalog->first);
-    filelist_walk_begin(&walk, w->sub.catalog->files, 0);
+    size_t last = (size_t)(end->file->ordinal - w->sub.fileset->first);
+    filelist_walk_begin(&walk, w->sub.fileset->files, 0);
     while (filelist_walk_next(&walk) && walk.file.at <= last) {
         if (walk.file.era == (era ? era : end->file->era)) {
             buf_printf(out, "%llu/%s %llu\n", (unsigned long long)walk.file.era, walk.file.name,
@@ -556,10 +556,10 @@ static void subscribers_see_what_is_whole(void)
     a.sub.owner = &a;
     b.sub.owner = &b;
     store_subscribe(store, &a.sub, worker, changed);
-    UNIT_TRUE(a.sub.catalog == NULL);
+    UNIT_TRUE(a.sub.fileset == NULL);
     test_env_run(loop);
     UNIT_UINT(a.changes, 1);
-    UNIT_REQUIRE(a.sub.catalog != NULL);
+    UNIT_REQUIRE(a.sub.fileset != NULL);
     UNIT_STR(list(&a, 0, &text), "");
 
     store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
@@ -579,31 +579,31 @@ static void subscribers_see_what_is_whole(void)
     UNIT_STR(list(&a, 0, &text), "2/mysql-bin.000001 4\n");
     UNIT_STR(list(&a, 1, &text), "1/mysql-bin.000001 30\n1/mysql-bin.000002 4\n");
     UNIT_STR(list(&b, 1, &text), "1/mysql-bin.000001 30\n1/mysql-bin.000002 4\n");
-    struct catalog_entry entry;
-    UNIT_REQUIRE(catalog_find(b.sub.catalog, 0, "mysql-bin.000001", &entry, NULL) == 0);
+    struct fileset_entry entry;
+    UNIT_REQUIRE(fileset_find(b.sub.fileset, 0, "mysql-bin.000001", &entry, NULL) == 0);
     UNIT_TRUE(entry.file->era == 2 && entry.file->follows_era &&
-              entry.file == catalog_newest(b.sub.catalog)->file);
-    catalog_entry_drop(&entry);
-    UNIT_REQUIRE(catalog_find(b.sub.catalog, 1, "mysql-bin.000001", &entry, NULL) == 0);
+              entry.file == fileset_newest(b.sub.fileset)->file);
+    fileset_entry_drop(&entry);
+    UNIT_REQUIRE(fileset_find(b.sub.fileset, 1, "mysql-bin.000001", &entry, NULL) == 0);
     UNIT_TRUE(entry.sealed && entry.size == 30 && !entry.file->follows_era &&
               entry.file->ordinal == 1);
-    catalog_entry_drop(&entry);
-    UNIT_INT(catalog_find(b.sub.catalog, 2, "mysql-bin.000002", &entry, NULL), E_NOTFOUND);
-    UNIT_INT(catalog_by_ordinal(b.sub.catalog, 0, &entry, NULL), E_NOTFOUND);
-    UNIT_INT(catalog_by_ordinal(b.sub.catalog, 4, &entry, NULL), E_NOTFOUND);
+    fileset_entry_drop(&entry);
+    UNIT_INT(fileset_find(b.sub.fileset, 2, "mysql-bin.000002", &entry, NULL), E_NOTFOUND);
+    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 0, &entry, NULL), E_NOTFOUND);
+    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 4, &entry, NULL), E_NOTFOUND);
 
     before = b.changes;
     store_write(store, 7, 4, bytes, 50, 54, NULL, NULL, NULL);
     store_unsubscribe(&b.sub, gone);
     UNIT_TRUE(!b.left);
-    struct catalog *kept = catalog_ref(a.sub.catalog);
+    struct fileset *kept = fileset_ref(a.sub.fileset);
     store_unsubscribe(&a.sub, gone);
     test_env_run(loop);
     UNIT_TRUE(a.left && b.left);
     UNIT_UINT(b.changes, before);
     binlog_store_close(loop, store);
-    UNIT_UINT(kept->n, 3); /* a catalog lives as long as somebody holds it */
-    catalog_unref(kept);
+    UNIT_UINT(kept->n, 3); /* a file set lives as long as somebody holds it */
+    fileset_unref(kept);
     buf_free(&text);
     mem_free(dir);
     test_env_free(loop);
@@ -623,7 +623,7 @@ static void changed_while_busy(struct store_sub *sub)
 {
     static const uint8_t bytes[10];
     struct busy *b = sub->owner;
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     b->seen = 0;
     (void)store_sub_visible_end(sub, &end, &b->seen);
     if (b->more) {
@@ -667,10 +667,10 @@ static void publish(void *arg)
 
 static void the_watermark_never_goes_back(void)
 {
-    struct catalog_file file = {.ordinal = 1};
-    struct catalog catalog = {.n = 1, .newest[1].file = &file};
+    struct fileset_file file = {.ordinal = 1};
+    struct fileset fileset = {.n = 1, .newest[1].file = &file};
     struct store store = {.watermark = watermark_of(1, 200)};
-    struct writer writer = {.store = &store, .catalog = &catalog, .boundary = 199};
+    struct writer writer = {.store = &store, .fileset = &fileset, .boundary = 199};
     UNIT_CHECK_FAILS(publish, &writer, "watermark >= before");
 }
 

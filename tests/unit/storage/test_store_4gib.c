@@ -212,7 +212,7 @@ static void check_readers(struct rig *rig)
 
 static uint64_t end_of(struct rig *rig)
 {
-    const struct catalog_entry *entry;
+    const struct fileset_entry *entry;
     uint64_t offset = 0;
     UNIT_TRUE(store_sub_visible_end(&rig->sub, &entry, &offset));
     return offset;
@@ -242,13 +242,13 @@ static void a_file_goes_beyond_4_gib(void)
     store_cut(rig.store, ++rig.index, whole);
     store_file(rig.store, ++rig.index, 0, 1, "mysql-bin.000002", NULL);
     test_env_run(rig.loop);
-    (void)end_of(&rig); /* gets the newest catalog */
-    UNIT_TRUE(catalog_sealed_size(rig.sub.catalog, 1, &size));
+    (void)end_of(&rig); /* gets the newest file set */
+    UNIT_TRUE(fileset_sealed_size(rig.sub.fileset, 1, &size));
     UNIT_UINT(size, whole);
     store_checkpoint(rig.store, rig.index, NULL, NULL);
     close_store(&rig);
     open_store(&rig); /* now the size comes from the list of files */
-    UNIT_TRUE(catalog_sealed_size(rig.sub.catalog, 1, &size));
+    UNIT_TRUE(fileset_sealed_size(rig.sub.fileset, 1, &size));
     UNIT_UINT(size, whole);
     end(&rig);
 }

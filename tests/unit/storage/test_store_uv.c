@@ -173,11 +173,11 @@ static void guest_left(struct store_sub *sub)
 
 static void guest_changed(struct store_sub *sub)
 {
-    const struct catalog_entry *end;
+    const struct fileset_entry *end;
     uint64_t offset;
     struct follower *f = sub->owner;
     f->failed = f->failed || (store_sub_visible_end(sub, &end, &offset) && offset < 4);
-    if (sub->catalog && sub->catalog->n > 1) {
+    if (sub->fileset && sub->fileset->n > 1) {
         struct reader *r;
         struct errmsg em;
         int rv = reader_open_position(sub, 1, "mysql-bin.000001", first_size, &r, &em);
@@ -322,10 +322,10 @@ static int read_some(struct reader *r, struct errmsg *em)
 static void visit(struct env_msg *msg)
 {
     struct visitor *c = CONTAINER_OF(msg, struct visitor, again);
-    struct catalog_entry oldest;
+    struct fileset_entry oldest;
     struct reader *r = NULL;
     struct errmsg em = {""};
-    if (c->sub.catalog && catalog_at(c->sub.catalog, 0, &oldest, &em) == 0) {
+    if (c->sub.fileset && fileset_at(c->sub.fileset, 0, &oldest, &em) == 0) {
         int rv = reader_open_position(&c->sub, oldest.file->era, oldest.file->name, 4, &r, &em);
         rv = rv ? rv : read_some(r, &em);
         c->read += rv == 0;
@@ -335,7 +335,7 @@ static void visit(struct env_msg *msg)
             c->failed++;
         }
         reader_close(r);
-        catalog_entry_drop(&oldest);
+        fileset_entry_drop(&oldest);
     }
     if (!atomic_load(&purges_over)) {
         env_post(c->worker, &c->again);

@@ -2,7 +2,7 @@
  * tests/unit/storage/test_reader_position.c. */
 #include "node/admin/handler.h"
 #include "node/statements.h"
-#include "storage/catalog.h"
+#include "storage/fileset.h"
 #include "tests/unit/node/serve/serve_fixture.h"
 
 static void begin_node(void)
@@ -51,7 +51,7 @@ static void the_statement_finds_places(void)
     char gtid[GTID_TEXT_SIZE];
     begin_node();
     store_subscribe(node.store, &files, env, ignore_change);
-    WAIT_FOR(files.catalog != NULL);
+    WAIT_FOR(files.fileset != NULL);
     struct sql_session c = {.env = env,
                             .view = node.view,
                             .vars = sql_vars_new(),

@@ -1,23 +1,23 @@
-/* catalog.h: which binlog files exist, and how far they may be read.
+/* fileset.h: which binlog files exist, and how far they may be read.
  *
- * A catalog is an immutable list of files, oldest first. It has a reference count and may be held
- * on any thread. A new file or a purge makes a new catalog, which shares most of its memory with
+ * A file set is an immutable list of files, oldest first. It has a reference count and may be held
+ * on any thread. A new file or a purge makes a new file set, which shares most of its memory with
  * the old one (storage/filelist.h: about twenty bytes per file). The details of a file are unpacked
  * on demand.
  *
  * The watermark is one atomic number in the store. It says how far the newest file may be read, and
  * it is always the end of a transaction.
  *
- * The storage thread first writes the bytes, then sends a new catalog to all subscribers (struct
+ * The storage thread first writes the bytes, then sends a new file set to all subscribers (struct
  * store_sub), then moves the watermark. So a subscriber that sees a watermark finds its file in the
- * newest catalog that it got. Before purged files are unlinked, each subscriber gets the catalog
- * without them. A reader that cannot open a file checks its newest catalog to learn whether the
+ * newest file set that it got. Before purged files are unlinked, each subscriber gets the file set
+ * without them. A reader that cannot open a file checks its newest file set to learn whether the
  * file was purged or lost.
  *
  * A struct store_sub is in its owner's memory and belongs to one env (a serving worker, or the
  * loop). All its functions and callbacks run on that env. */
-#ifndef HOLDFAST_CATALOG_H
-#define HOLDFAST_CATALOG_H
+#ifndef HOLDFAST_FILESET_H
+#define HOLDFAST_FILESET_H
 
 #include "protocol/base/env.h"
 #include "storage/filelist.h"
@@ -31,7 +31,7 @@ enum { STORE_NAME_SIZE = 256 }; /* bytes of a file name, with its NUL */
 
 /* ---- the list ---- */
 
-struct catalog_file {
+struct fileset_file {
     _Atomic unsigned refs;
     /* Number of the file: 1 for the oldest at store_open, then counted up. There may be a gap after
      * a reset, or after fetched files were put in place. Never reused during the life of a
@@ -47,18 +47,18 @@ struct catalog_file {
     struct gtid_set *state_before; /* GTID state before the first event; NULL: empty */
 };
 
-/* A file as the catalog shows it. catalog_newest and store_sub_visible_end return an entry that
- * belongs to the catalog; the other functions fill one for the caller, who frees it with
- * catalog_entry_drop. */
-struct catalog_entry {
-    struct catalog_file *file;
+/* A file as the file set shows it. fileset_newest and store_sub_visible_end return an entry that
+ * belongs to the file set; the other functions fill one for the caller, who frees it with
+ * fileset_entry_drop. */
+struct fileset_entry {
+    struct fileset_file *file;
     uint64_t size; /* in bytes; valid only if the file is sealed */
     /* A newer file exists, so nothing is appended to this one any more. The newest file is not
      * sealed and can be read up to the watermark. */
     bool sealed;
 };
 
-struct catalog {
+struct fileset {
     _Atomic unsigned refs;
     size_t n;
     uint64_t first; /* ordinal of the oldest file; the files before it are gone */
@@ -66,36 +66,36 @@ struct catalog {
     unsigned generation;
     struct filelist *files; /* all files, in packed form */
     /* [0] is the second newest file, [1] the newest. An entry is empty if there is no such file. */
-    struct catalog_entry newest[2];
+    struct fileset_entry newest[2];
     char *binlog_dir;
 };
 
-struct catalog *catalog_ref(struct catalog *catalog);
-void catalog_unref(struct catalog *catalog); /* NULL is allowed */
+struct fileset *fileset_ref(struct fileset *fileset);
+void fileset_unref(struct fileset *fileset); /* NULL is allowed */
 
-/* The entry belongs to the catalog. NULL: there are no files. */
-const struct catalog_entry *catalog_newest(const struct catalog *catalog);
+/* The entry belongs to the file set. NULL: there are no files. */
+const struct fileset_entry *fileset_newest(const struct fileset *fileset);
 
 /* Fills *entry with file number `at`, counted from 0, oldest first. The caller drops the entry.
  * E_NOTFOUND: the list has no file with this number. E_CORRUPT: the list of files is damaged. After
  * an error the entry is empty. */
-int catalog_at(const struct catalog *catalog, size_t at, struct catalog_entry *entry,
+int fileset_at(const struct fileset *fileset, size_t at, struct fileset_entry *entry,
                struct errmsg *em);
-int catalog_by_ordinal(const struct catalog *catalog, uint64_t ordinal, struct catalog_entry *entry,
+int fileset_by_ordinal(const struct fileset *fileset, uint64_t ordinal, struct fileset_entry *entry,
                        struct errmsg *em);
 /* The size of a sealed file. Returns false if the file does not exist (any more) or is not
  * sealed. */
-bool catalog_sealed_size(const struct catalog *catalog, uint64_t ordinal, uint64_t *size);
+bool fileset_sealed_size(const struct fileset *fileset, uint64_t ordinal, uint64_t *size);
 /* Where a file is now. One that has left the list counts as FILE_LOST. */
-enum file_place catalog_place(const struct catalog *catalog, uint64_t ordinal);
+enum file_place fileset_place(const struct fileset *fileset, uint64_t ordinal);
 /* Finds a file by its name. With era 0, finds the newest file of that name. */
-int catalog_find(const struct catalog *catalog, uint64_t era, const char *name,
-                 struct catalog_entry *entry, struct errmsg *em);
+int fileset_find(const struct fileset *fileset, uint64_t era, const char *name,
+                 struct fileset_entry *entry, struct errmsg *em);
 /* The oldest file of an era; era 0 means the newest era. */
-int catalog_first_of_era(const struct catalog *catalog, uint64_t era, struct catalog_entry *entry,
+int fileset_first_of_era(const struct fileset *fileset, uint64_t era, struct fileset_entry *entry,
                          struct errmsg *em);
 /* Releases the entry's file and empties the entry. An empty entry is allowed. */
-void catalog_entry_drop(struct catalog_entry *entry);
+void fileset_entry_drop(struct fileset_entry *entry);
 
 /* ---- subscription ---- */
 
@@ -103,8 +103,8 @@ enum { SUB_PARTS = 4 };
 
 struct store_sub {
     struct env *env;
-    /* the newest catalog that has arrived; NULL before the first changed() */
-    struct catalog *catalog;
+    /* the newest file set that has arrived; NULL before the first changed() */
+    struct fileset *fileset;
     void *owner; /* for the owner; the store does not use it */
 
     /* private */
@@ -112,7 +112,7 @@ struct store_sub {
     void (*changed)(struct store_sub *sub);
     void (*left)(struct store_sub *sub);
     struct store_sub *next; /* used on the storage thread */
-    _Atomic(struct catalog *) mail;
+    _Atomic(struct fileset *) mail;
     atomic_bool woken;
     atomic_bool resting;
     bool leaving;
@@ -126,7 +126,7 @@ struct store_sub {
     uint32_t poll_us;
 };
 
-/* Subscribes on `env`. changed() is called when the first catalog has arrived. Later it is called
+/* Subscribes on `env`. changed() is called when the first file set has arrived. Later it is called
  * when there is more to read, when an index was made again or could not be made, and soon after a
  * reader had to wait for the archive. Several such changes may cause only one call. */
 void store_subscribe(struct store *store, struct store_sub *sub, struct env *env,
@@ -146,9 +146,9 @@ void store_sub_forget_parts(struct store_sub *sub);
 void store_unsubscribe(struct store_sub *sub, void (*left)(struct store_sub *sub));
 
 /* Sets *entry and *offset to the end of what is visible: the newest visible file and the offset in
- * it. Returns false if nothing is visible. The function may replace sub->catalog by a newer one;
+ * it. Returns false if nothing is visible. The function may replace sub->fileset by a newer one;
  * hold a reference if you still need the old one. */
-bool store_sub_visible_end(struct store_sub *sub, const struct catalog_entry **entry,
+bool store_sub_visible_end(struct store_sub *sub, const struct fileset_entry **entry,
                            uint64_t *offset);
 
 #endif
