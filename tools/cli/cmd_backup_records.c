@@ -71,7 +71,7 @@ int cmd_backup_install(struct cli *cli)
 
 /* ---- list ---- */
 
-static void put_recorded_backup(struct buf *b, struct row_reader *in)
+static void put_recorded_backup(struct buf *b, struct row_cursor *in)
 {
     const char *state = row_text(in, BACKUP_State), *error = row_text(in, BACKUP_Error),
                *rehearsed = row_text(in, BACKUP_Rehearsed);
@@ -124,7 +124,7 @@ static int list_recorded_backups(struct cli *cli)
         buf_str(&cli->out, NO_BACKUPS);
     } else {
         buf_printf(&cli->out, LIST_LINE, "ID", "STATE", "SERVER ID", "STORED", "REHEARSED");
-        for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
+        for (struct row_cursor in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
             put_recorded_backup(&cli->out, &in);
         }
     }

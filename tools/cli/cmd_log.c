@@ -5,7 +5,7 @@
 #include "protocol/admin/states.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -35,7 +35,7 @@ static PRINTF_LIKE(3) void readiness_set(struct readiness *r, enum readiness_sta
     r->state = state;
 }
 
-static void tally_member(struct tally *t, struct row_reader *in, struct readiness *r)
+static void tally_member(struct tally *t, struct row_cursor *in, struct readiness *r)
 {
     const char *trouble = row_text(in, READINESS_Trouble);
     int drain = row_state(in, READINESS_Drain, DRAIN_STATE_NAMES, DRAIN_STATES);
@@ -68,7 +68,7 @@ static void tally_member(struct tally *t, struct row_reader *in, struct readines
 static uint64_t newest_applied(const struct result *members)
 {
     uint64_t newest = 0;
-    for (struct row_reader in = {.rows = members}; in.row < members->nrows; in.row++) {
+    for (struct row_cursor in = {.rows = members}; in.row < members->nrows; in.row++) {
         uint64_t applied = row_number(&in, READINESS_Applied);
         newest = applied > newest ? applied : newest;
     }
@@ -136,7 +136,7 @@ void readiness_look(struct node *node, struct readiness *r)
     LOCAL_BUF(unfit, 64 << 10);
     LOCAL_BUF(no_heirs, 64 << 10);
     struct tally t = {.unfit = &unfit, .no_heirs = &no_heirs};
-    struct row_reader in = {.rows = &members};
+    struct row_cursor in = {.rows = &members};
     r->is_caught_up = r->is_drained = false;
     if (node_try(node, "SHOW CLUSTER READINESS FRESH", &members) ||
         node_try(node, "SHOW STATUS LIKE 'Holdfast_change_step'", &status) ||

@@ -67,7 +67,7 @@ static const char *find_voter_trouble(const struct result *members)
     const char *trouble = "is not a voter";
     uint64_t stored = 0, committed = 0;
     bool has_leader = false;
-    struct row_reader in = {.rows = members};
+    struct row_cursor in = {.rows = members};
     for (; in.row < members->nrows; in.row++) {
         if (row_is_yes(&in, READINESS_Self) && row_is_yes(&in, READINESS_Voter)) {
             trouble = row_text(&in, READINESS_Trouble);

@@ -119,7 +119,7 @@ static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest
     uint64_t now = (uint64_t)time(NULL);
     uint32_t last = 0;
     int rv = push_list_files(p, "OLDEST", NULL, &rows);
-    for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         struct archive_name name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
         /* A file without a time normally waits for a later one that has a time. If none of AGES_MAX
          * files has one, they expire anyway. */

@@ -61,7 +61,7 @@ static int advance(struct push *p, struct progress *g, const struct archive_name
     return rv || push_goes_on(p) ? rv : err_set(&p->em, E_CANCELED, "canceled");
 }
 
-static void read_gtids(struct row_reader *in, enum answer_column column, struct gtid_set **set)
+static void read_gtids(struct row_cursor *in, enum answer_column column, struct gtid_set **set)
 {
     size_t n = 0;
     const char *bytes = result_value(in->rows, in->row,
@@ -77,7 +77,7 @@ static void read_gtids(struct row_reader *in, enum answer_column column, struct 
     }
 }
 
-static void read_description(struct row_reader *in, struct archive_file *file)
+static void read_description(struct row_cursor *in, struct archive_file *file)
 {
     file->name = row_file(in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
     file->previous = row_file(in, ARCHIVE_FILE_Previous_era, ARCHIVE_FILE_Previous_file);
@@ -262,7 +262,7 @@ static int queue_index(struct push *p, struct archive_file *file, struct archive
     return rv;
 }
 
-static int upload_file(struct push *p, struct row_reader *in, struct progress *g)
+static int upload_file(struct push *p, struct row_cursor *in, struct progress *g)
 {
     LOCAL_DESCRIPTION(file);
     uint32_t sum = (uint32_t)row_number(in, ARCHIVE_FILE_Sum);
@@ -286,7 +286,7 @@ static int upload_file(struct push *p, struct row_reader *in, struct progress *g
         return rv;
     }
     if (file.is_closed) {
-        struct row_reader after = {.rows = in->rows, .row = in->row + 1};
+        struct row_cursor after = {.rows = in->rows, .row = in->row + 1};
         return queue_index(p, &file, row_file(&after, ARCHIVE_FILE_Era, ARCHIVE_FILE_File), g);
     }
     rv = finish_all(p, g);
@@ -304,12 +304,12 @@ int files_upload(struct push *p, bool *more)
     LOCAL_RESULT(rows);
     struct progress g = {.recorded_at = clock_seconds()};
     int rv = push_list_files(p, "", NULL, &rows);
-    struct archive_name first = row_file(&(struct row_reader){.rows = &rows}, ARCHIVE_FILE_Era,
+    struct archive_name first = row_file(&(struct row_cursor){.rows = &rows}, ARCHIVE_FILE_Era,
                                          ARCHIVE_FILE_File);
     if (first.era && archive_same_name(&first, &p->repeated)) {
         rv = err_set(&p->em, E_PEER, MSG_NO_PROGRESS, first.era, first.file);
     }
-    for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         /* The progress names the next file, so a closed file in the last row has to wait. */
         *more = in.row + 1 == rows.nrows && row_is_yes(&in, ARCHIVE_FILE_Closed);
         rv = *more ? 0 : upload_file(p, &in, &g);
@@ -337,7 +337,7 @@ int files_find_beginning(struct push *p)
         LOCAL_RESULT(rows);
         rv = push_list_files(p, "", &name, &rows);
         goes_on = rows.nrows > 0;
-        for (struct row_reader in = {.rows = &rows}; !rv && goes_on && in.row < rows.nrows;
+        for (struct row_cursor in = {.rows = &rows}; !rv && goes_on && in.row < rows.nrows;
              in.row++) {
             LOCAL_DESCRIPTION(file);
             name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);

@@ -157,7 +157,7 @@ int push_record(struct push *p, const char *verb, const struct archive_name *nam
 /* SHOW ARCHIVE FILES `which`, or from the file `from` on if that is not NULL. */
 int push_list_files(struct push *p, const char *which, const struct archive_name *from,
                     struct result *rows);
-struct archive_name row_file(struct row_reader *in, enum answer_column era,
+struct archive_name row_file(struct row_cursor *in, enum answer_column era,
                              enum answer_column file);
 
 /* ---- push.c ---- */

@@ -32,7 +32,7 @@ int push_query(struct push *p, const char *sql, struct result *rows)
     return err_set(&p->em, passes ? E_AGAIN : E_PEER, "%.900s", p->node->error);
 }
 
-struct archive_name row_file(struct row_reader *in, enum answer_column era, enum answer_column file)
+struct archive_name row_file(struct row_cursor *in, enum answer_column era, enum answer_column file)
 {
     struct archive_name name = {.era = row_number(in, era)};
     READ_TEXT(in, file, name.file);
@@ -51,7 +51,7 @@ int push_report(struct push *p)
     if (rv) {
         return p->node->has_invalid_answer ? E_VERSION : E_AGAIN;
     }
-    struct row_reader in = {.rows = &rows};
+    struct row_cursor in = {.rows = &rows};
     struct orders o = {.epoch = row_number(&in, ORDER_Epoch),
                        .running = row_is_yes(&in, ORDER_Running),
                        .chosen = row_is_yes(&in, ORDER_Chosen),

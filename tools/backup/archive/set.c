@@ -52,7 +52,7 @@ static int alter_trial(struct setting_up *s, const char *rest)
 
 static bool is_step_over(const struct setting_up *s, enum trial_step step, double waited)
 {
-    for (struct row_reader in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
         bool is_silent = !strcmp(row_text(&in, UPLOADER_State),
                                  UPLOADER_STATE_NAMES[UPLOADER_SILENT]);
         if (row_number(&in, UPLOADER_Trial) == s->id && row_is_yes(&in, UPLOADER_Up) &&
@@ -80,7 +80,7 @@ static int run_step(struct setting_up *s, enum trial_step step, unsigned seconds
 static int pass_step(struct setting_up *s, enum trial_step step)
 {
     int outcome = node_report(s->node, run_step(s, step, STEP_S));
-    for (struct row_reader in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
         const char *node = row_text(&in, UPLOADER_Node),
                    *error = row_text(&in, UPLOADER_Trial_error);
         if (row_number(&in, UPLOADER_Trial) != s->id) {
@@ -131,7 +131,7 @@ static int accept_place(struct setting_up *s, bool force, bool dry_run)
 {
     LOCAL_BUF(words, 4096);
     sql_literal(&words, "ACCEPT ", rows_text(&s->members, 0, UPLOADER_Key_id));
-    struct row_reader in = {.rows = &s->members};
+    struct row_cursor in = {.rows = &s->members};
     buf_printf(&words, " %" PRIu64, force ? 0 : row_number(&in, UPLOADER_Lacking_era));
     sql_literal(&words, " ", row_text(&in, UPLOADER_Lacking_file));
     buf_str(&words, dry_run ? " DRY RUN" : "");

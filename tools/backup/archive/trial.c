@@ -63,7 +63,7 @@ static int read_other_notes(struct push *p)
 {
     LOCAL_RESULT(rows);
     int rv = push_query(p, "SHOW ARCHIVE MEMBERS", &rows);
-    for (struct row_reader in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         uint64_t node = row_number(&in, UPLOADER_Node);
         LOCAL_STR(name) = note_name(p, node);
         LOCAL_BUF(note, NOTE_MAX);
@@ -134,7 +134,7 @@ static int find_in_listing(struct push *p, const struct listing *l)
         (void)trial_goes_on(p);
         rv = push_list_files(p, "OLDEST", name->era ? name : NULL, &rows);
         has = rows.nrows > 0;
-        for (struct row_reader in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
+        for (struct row_cursor in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
             *name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
             has = row_is_yes(&in, ARCHIVE_FILE_Closed) && !archive_same_name(name, &p->orders.next);
             has = has && (row_is_yes(&in, ARCHIVE_FILE_Lost) ||

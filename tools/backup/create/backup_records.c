@@ -169,7 +169,7 @@ static void backup_records_supersede(struct run *r, uint32_t server_id)
 {
     LOCAL_RESULT(rows);
     backup_records_query(r, "SHOW BACKUPS", &rows);
-    for (struct row_reader in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &rows}; in.row < rows.nrows; in.row++) {
         if (row_number(&in, BACKUP_Server_id) == server_id &&
             !strcmp(row_text(&in, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
             backup_records_alter(r, row_text(&in, BACKUP_Id), "FAIL", "it was interrupted", "");

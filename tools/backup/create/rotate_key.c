@@ -94,7 +94,7 @@ static bool rotate_key_store(struct run *r, const struct cipher *from, const str
 static const char *rotate_key_find_late_member(struct run *r)
 {
     run_sql(r, "SHOW ARCHIVE MEMBERS");
-    for (struct row_reader in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
         int state = state_name_find(UPLOADER_STATE_NAMES, UPLOADER_STATE_COUNT,
                                     row_text(&in, UPLOADER_State));
         if (row_is_yes(&in, UPLOADER_Up) &&
@@ -115,14 +115,14 @@ static void rotate_key_await_members(struct run *r)
     while ((late = rotate_key_find_late_member(r)) &&
            run_wait(r, &w, "node %s has not opened the archive with the new key yet", late)) {
     }
-    for (struct row_reader in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
         if (!strcmp(row_text(&in, UPLOADER_State), UPLOADER_STATE_NAMES[UPLOADER_UNREACHABLE])) {
             report_warn("node %s cannot read the archive; see holdfast archive show",
                         row_text(&in, UPLOADER_Node));
         }
     }
     run_sql(r, "SHOW BACKUPS");
-    for (struct row_reader in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &r->rows}; run_ok(r) && in.row < r->rows.nrows; in.row++) {
         if (!strcmp(row_text(&in, BACKUP_State), BACKUP_STATE_NAMES[BACKUP_RUNNING])) {
             report_warn("backup %s is running, and keeps the key with which it began",
                         row_text(&in, BACKUP_Id));

@@ -47,7 +47,7 @@ enum { LOOK_AHEAD = 1000 /* transactions */, GTIDS_SHOWN = 500 /* bytes */ };
 
 struct walk {
     struct restore *x;
-    struct log_reader *reader;
+    struct log_decoder *decoder;
     struct gtid named; /* FLAVOUR_NONE: the point is a time, or the end of the log */
     bool is_reached;
     bool follows_change; /* the first transaction after the backup is the first of a new source */
@@ -107,7 +107,7 @@ static bool walk_open(struct walk *w)
             "the binlog begins after %s, which has the GTIDs '%.*s': the transactions between them were purged, or have expired.\nLoad a newer backup",
             x->backup_name, GTIDS_SHOWN, buf_cstr(&text));
     }
-    struct row_reader in = {.rows = &r->rows};
+    struct row_cursor in = {.rows = &r->rows};
     struct log_place place = {.era = row_number(&in, RESTORE_Era), .offset = EVENT_MAGIC_SIZE};
     const char *before = row_text(&in, RESTORE_Gtids_before),
                *lost = row_text(&in, RESTORE_First_lost);
@@ -119,8 +119,8 @@ static bool walk_open(struct walk *w)
     if (gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
         return run_fail_version(r, column_name(RESTORE_Gtids_before));
     }
-    w->reader = log_reader_open(r, &(struct log_start){.place = &place}, false);
-    if (!w->reader) {
+    w->decoder = log_decoder_open(r, &(struct log_start){.place = &place}, false);
+    if (!w->decoder) {
         walk_report_gap(x);
     }
     return run_ok(r);
@@ -212,7 +212,7 @@ static void walk_to_point(struct walk *w)
     struct log_item item;
     bool is_named = false, lacks = false;
     while (!w->is_reached && run_ok(w->x->r)) {
-        if (!log_reader_next(w->reader, &item)) {
+        if (!log_decoder_next(w->decoder, &item)) {
             walk_report_gap(w->x);
             return;
         }
@@ -249,12 +249,11 @@ bool point_are_all_empty(struct run *r, const char *gtids)
     LOCAL_STR(word) = mem_str(gtids);
     struct attempt attempt = run_attempt(r);
     struct txn_names *names = txn_names_read(r, &word, 1);
-    struct log_reader *reader = names
-                                    ? log_reader_open(r, &(struct log_start){.names = names}, false)
-                                    : NULL;
+    struct log_decoder *decoder =
+        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : NULL;
     struct log_item item;
     bool is_named = false, are_empty = false;
-    while (reader && !are_empty && log_reader_next(reader, &item)) {
+    while (decoder && !are_empty && log_decoder_next(decoder, &item)) {
         if (item.kind == LOG_BEGIN) {
             is_named = txn_names_take(names, item.txn);
         } else if (item.kind == LOG_END) {
@@ -265,7 +264,7 @@ bool point_are_all_empty(struct run *r, const char *gtids)
             break;
         }
     }
-    log_reader_close(reader);
+    log_decoder_close(decoder);
     txn_names_free(names);
     return !run_recover(r, attempt, NULL) && are_empty;
 }
@@ -322,7 +321,7 @@ static void point_check_not_stale(struct walk *w)
     struct attempt attempt = run_attempt(x->r);
     if (!x->point.lacking && x->point.has_next) {
         walk_note_successor(w, &x->point.next);
-    } else if (!x->point.lacking && log_reader_next(w->reader, &item)) {
+    } else if (!x->point.lacking && log_decoder_next(w->decoder, &item)) {
         walk_note_successor(w, item.txn);
     }
     run_recover(x->r, attempt, NULL); /* a gap may follow the point */
@@ -340,7 +339,7 @@ static void point_check_times_rise(struct walk *w)
     char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE];
     unsigned seen = 0, earlier = 0;
     struct attempt attempt = run_attempt(r);
-    while (seen < LOOK_AHEAD && log_reader_next(w->reader, &item)) {
+    while (seen < LOOK_AHEAD && log_decoder_next(w->decoder, &item)) {
         seen += item.kind == LOG_BEGIN;
         earlier += item.kind == LOG_BEGIN && item.txn->time <= w->x->options->until;
     }
@@ -433,7 +432,7 @@ bool point_find(struct restore *x)
     if (run_ok(r) && point_check_backup(x)) {
         point_check_not_stale(&w);
     }
-    log_reader_close(w.reader);
+    log_decoder_close(w.decoder);
     return run_ok(r);
 }
 

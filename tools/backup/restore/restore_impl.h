@@ -6,7 +6,7 @@
 #include "tools/backup/create/unpack.h"
 #include "tools/backup/restore/restore.h"
 #include "tools/common/procedure/server.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 #include <limits.h>
 #include <unistd.h>

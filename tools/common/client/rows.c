@@ -76,17 +76,17 @@ bool value_is_yes(const char *value)
                      strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
 }
 
-const char *row_text(const struct row_reader *in, enum answer_column column)
+const char *row_text(const struct row_cursor *in, enum answer_column column)
 {
     return rows_text(in->rows, in->row, column);
 }
 
-uint64_t row_number(const struct row_reader *in, enum answer_column column)
+uint64_t row_number(const struct row_cursor *in, enum answer_column column)
 {
     return strtoull(row_text(in, column), NULL, 10);
 }
 
-int row_state(struct row_reader *in, enum answer_column column, const char *const *names, size_t n)
+int row_state(struct row_cursor *in, enum answer_column column, const char *const *names, size_t n)
 {
     int state = state_name_find(names, n, row_text(in, column));
     if (state < 0) {
@@ -96,7 +96,7 @@ int row_state(struct row_reader *in, enum answer_column column, const char *cons
     return state;
 }
 
-bool row_is_yes(const struct row_reader *in, enum answer_column column)
+bool row_is_yes(const struct row_cursor *in, enum answer_column column)
 {
     return value_is_yes(row_text(in, column));
 }

@@ -28,17 +28,17 @@ size_t rows_next_by_number(const struct result *r, enum answer_column column,
                            unsigned long long *number);
 
 /* Reads the columns of one row. */
-struct row_reader {
+struct row_cursor {
     const struct result *rows;
     size_t row;
     const char *bad; /* a column with a value that we do not know; NULL: none */
 };
 
-const char *row_text(const struct row_reader *in, enum answer_column column);
-uint64_t row_number(const struct row_reader *in, enum answer_column column);
-bool row_is_yes(const struct row_reader *in, enum answer_column column);
+const char *row_text(const struct row_cursor *in, enum answer_column column);
+uint64_t row_number(const struct row_cursor *in, enum answer_column column);
+bool row_is_yes(const struct row_cursor *in, enum answer_column column);
 /* Returns the index of the value in one of the lists of protocol/admin/states.h, or sets `bad`. */
-int row_state(struct row_reader *in, enum answer_column column, const char *const *names, size_t n);
+int row_state(struct row_cursor *in, enum answer_column column, const char *const *names, size_t n);
 
 /* ---- other answers; see also run_cell ---- */
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void topology_parse(struct row_reader *in, struct topology_item *item)
+static void topology_parse(struct row_cursor *in, struct topology_item *item)
 {
     *item = (struct topology_item){.kind = (enum topology_kind)row_state(
                                        in, TOPOLOGY_Kind, TOPOLOGY_KIND_NAMES, TOPOLOGY_KINDS),
@@ -45,7 +45,7 @@ int topology_read(struct node *node, struct topology *t)
 {
     topology_free(t);
     t->rows = rows_new();
-    struct row_reader in = {.rows = &t->rows};
+    struct row_cursor in = {.rows = &t->rows};
     int rv = node_query(node, "SHOW TOPOLOGY", &t->rows);
     t->items = mem_array(t->rows.nrows + 1, sizeof *t->items);
     for (; in.row < t->rows.nrows; in.row++) {

@@ -9,7 +9,7 @@
 
 int changes_parse(struct changes *c, struct errmsg *em)
 {
-    struct row_reader in = {.rows = &c->rows};
+    struct row_cursor in = {.rows = &c->rows};
     c->list = mem_array(c->rows.nrows + 1, sizeof *c->list);
     for (; in.row < c->rows.nrows; in.row++) {
         c->list[c->n++] = (struct change){

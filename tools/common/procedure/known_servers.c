@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct server_status known_server_parse_status(struct row_reader *in)
+static struct server_status known_server_parse_status(struct row_cursor *in)
 {
     struct server_status status = {
         .state = (enum server_state)row_state(in, SERVER_State, SERVER_STATE_NAMES, SERVER_STATES),
@@ -32,7 +32,7 @@ static struct server_status known_server_parse_status(struct row_reader *in)
 
 static bool known_server_parse(struct run *r, size_t row, struct known_server *k)
 {
-    struct row_reader in = {.rows = &r->rows, .row = row};
+    struct row_cursor in = {.rows = &r->rows, .row = row};
     *k = (struct known_server){
         .server_id = (uint32_t)row_number(&in, SERVER_Server_id),
         .role = (enum server_role)row_state(&in, SERVER_Role, SERVER_ROLE_NAMES, SERVER_ROLES),

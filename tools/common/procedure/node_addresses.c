@@ -17,7 +17,7 @@ enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_MS = 
 bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes)
 {
     *nodes = (struct nodes){.n = 0};
-    for (struct row_reader in = {.rows = &r->rows};
+    for (struct row_cursor in = {.rows = &r->rows};
          run_ok(r) && in.row < r->rows.nrows && nodes->n < NODES_MAX; in.row++) {
         struct node_place *node = &nodes->all[nodes->n];
         snprintf(node->name, sizeof node->name, "%s", row_text(&in, NODE_Address));

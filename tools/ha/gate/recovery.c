@@ -13,7 +13,7 @@
 #include "tools/common/mysqld/appliers.h"
 #include "tools/common/mysqld/channel_repair.h"
 #include "tools/common/mysqld/durability.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 #include "tools/server/host/schema_directories.h"
 
 #include <inttypes.h>
@@ -188,13 +188,12 @@ static bool recovery_fill_gaps(struct recovery_run *c)
     gtid_set_print(lacking, &text);
     LOCAL_STR(word) = mem_str(buf_cstr(&text));
     struct txn_names *names = txn_names_read(r, &word, 1);
-    struct log_reader *reader = names
-                                    ? log_reader_open(r, &(struct log_start){.names = names}, false)
-                                    : NULL;
-    for (struct log_item item; reader && log_reader_next(reader, &item);) {
+    struct log_decoder *decoder =
+        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : NULL;
+    for (struct log_item item; decoder && log_decoder_next(decoder, &item);) {
         recovery_scan_item(&scan, &item, gtid_set_contains(c->s->has, &item.txn->gtid));
     }
-    log_reader_close(reader);
+    log_decoder_close(decoder);
     txn_names_free(names);
     (void)gtid_set_subtract(gaps, xa);
     (void)gtid_set_union(rest, xa);

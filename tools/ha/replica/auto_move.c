@@ -75,7 +75,7 @@ static void move_look_for_connection(struct run *r, const struct server *s,
     m->reconnects = is_idle ? m->reconnects : 0;
     bool is_unseen = is_idle && nodes->self_leads && node && node->serves && move_may_restart(s) &&
                      (s->connected || !s->io_errno) && move_list_readers(r, readers);
-    for (struct row_reader in = {.rows = &r->rows}; is_unseen && in.row < r->rows.nrows; in.row++) {
+    for (struct row_cursor in = {.rows = &r->rows}; is_unseen && in.row < r->rows.nrows; in.row++) {
         if (row_number(&in, REPLICA_Server_id) == s->server_id &&
             row_number(&in, REPLICA_Node) == node->id &&
             !strcmp(row_text(&in, REPLICA_Account), s->source_user)) {

@@ -1,9 +1,9 @@
-/* columns.c: finds the names of the columns for the rows that a reader (reader.h) returns.
+/* columns.c: finds the names of the columns for the rows that a decoder (decoder.h) returns.
  *
  * Happy path: the first rows of a table make this module ask the source for its columns. After the
- * answer a second reader, the scout, goes ahead to the end of the binlog, and collects the DDL that
- * the caller has yet to pass. If none of it touches the table, the answer is right for these rows,
- * and for all that follow until the caller passes such DDL.
+ * answer a second decoder, the scout, goes ahead to the end of the binlog, and collects the DDL
+ * that the caller has yet to pass. If none of it touches the table, the answer is right for these
+ * rows, and for all that follow until the caller passes such DDL.
  *
  * Failure modes: the source cannot be asked, or the cluster is missing the end of its binlog. The
  * rows then have no names, and the question is repeated after a while. */
@@ -50,7 +50,7 @@ struct log_columns {
     double retry_at; /* clock_seconds; until then `trouble` is reported without asking */
     char *trouble;
 
-    struct log_reader *scout;  /* NULL: it is not ahead of the caller */
+    struct log_decoder *scout; /* NULL: it is not ahead of the caller */
     struct log_place scouted;  /* the last transaction that it has read */
     struct ddl *ahead, **last; /* in the order of the binlog */
 };
@@ -93,7 +93,7 @@ static void drop_first_ddl(struct log_columns *c)
 
 static void recall_scout(struct log_columns *c)
 {
-    log_reader_close(c->scout);
+    log_decoder_close(c->scout);
     c->scout = NULL;
     while (c->ahead) {
         drop_first_ddl(c);
@@ -107,10 +107,10 @@ static const struct ddl *find_later_ddl(struct log_columns *c, const struct log_
 {
     struct log_item item;
     if (!c->scout) {
-        c->scout = log_reader_open(c->r, &(struct log_start){.place = &txn->place}, false);
-        log_reader_want_tables(c->scout, "");
+        c->scout = log_decoder_open(c->r, &(struct log_start){.place = &txn->place}, false);
+        log_decoder_want_tables(c->scout, "");
     }
-    while (c->scout && log_reader_next(c->scout, &item)) {
+    while (c->scout && log_decoder_next(c->scout, &item)) {
         if (item.kind == LOG_BEGIN) {
             c->scouted = item.txn->place;
         } else if (item_is_ddl(&item) && !places_are_equal(&item.txn->place, &txn->place)) {
@@ -126,7 +126,7 @@ static const struct ddl *find_later_ddl(struct log_columns *c, const struct log_
 
 void log_columns_pass(struct log_columns *c, const struct log_item *item)
 {
-    /* The caller's reader may have left out the scout's last transaction. */
+    /* The caller's decoder may have left out the scout's last transaction. */
     if (c->scout && (item->kind == LOG_BEGIN || item->kind == LOG_END) &&
         log_place_compare(&item->txn->place, &c->scouted) >= (item->kind == LOG_BEGIN)) {
         recall_scout(c);

@@ -40,7 +40,7 @@ struct search {
     const struct find_options *options;
     unsigned kinds; /* those that are wanted: a bit for each enum change_kind */
     bool has_filter;
-    struct log_reader *reader;
+    struct log_decoder *decoder;
     struct row_key *key;         /* NULL: not given */
     struct log_columns *columns; /* only for the key */
 
@@ -238,7 +238,7 @@ static void warn_of_missing_statement(struct search *s, const struct log_txn *tx
 {
     struct span event;
     char name[LOG_NAME_SIZE], text[2 * LOG_NAME_SIZE];
-    bool is_mariadb = log_reader_format(s->reader, &event)->flavour == FLAVOUR_MARIADB;
+    bool is_mariadb = log_decoder_format(s->decoder, &event)->flavour == FLAVOUR_MARIADB;
     log_txn_name(txn, name);
     snprintf(
         text, sizeof text,
@@ -255,7 +255,7 @@ static void note_oldest(const struct search *s, const struct log_txn *txn)
 {
     char time[LOG_TIME_SIZE];
     if (s->options->since && txn->time > s->options->since &&
-        log_reader_began_at_oldest(s->reader)) {
+        log_decoder_began_at_oldest(s->decoder)) {
         log_time_text(txn->time, time);
         report_note("the cluster's binlog begins at %s UTC. " OLDER_ONES, time);
     }
@@ -269,7 +269,7 @@ static void begin_transaction(struct search *s, const struct log_txn *txn)
             note_oldest(s, txn);
             /* Not earlier, because a transaction of any table may be the one that opens the range.
              */
-            log_reader_want_tables(s->reader, o->tables);
+            log_decoder_want_tables(s->decoder, o->tables);
         }
         s->is_open = true;
         s->is_inside = !o->until || txn->time <= o->until;
@@ -352,7 +352,7 @@ static void say_nothing_found(const struct search *s)
     char from[LOG_TIME_SIZE], to[LOG_TIME_SIZE];
     log_time_text(s->searched ? s->first_time : o->since, from);
     log_time_text(s->searched ? s->last_time : o->until, to);
-    if (s->searched && log_reader_has_skipped(s->reader)) {
+    if (s->searched && log_decoder_has_skipped(s->decoder)) {
         report_note("nothing found from %s to %s UTC%s", from, to, o->since ? "" : ". " OLDER_ONES);
     } else if (s->searched) {
         report_note("nothing found in %" PRIu64 " transaction%s from %s to %s UTC%s", s->searched,
@@ -367,7 +367,7 @@ static void say_nothing_found(const struct search *s)
             "only MySQL 9.6 and later log the rows that a foreign key's cascade changes; on other servers, search for the parent table");
     }
     struct span event;
-    const struct event_format *format = log_reader_format(s->reader, &event);
+    const struct event_format *format = log_decoder_format(s->decoder, &event);
     if (o->since && format && format->flavour == FLAVOUR_MARIADB) {
         report_note(
             "MariaDB logs when a statement began. To find a long one, give an earlier --since");
@@ -427,7 +427,7 @@ static struct search search_new(struct run *r, const struct find_options *o)
 
 static void search_free(struct search *s)
 {
-    log_reader_close(s->reader);
+    log_decoder_close(s->decoder);
     log_columns_close(s->columns);
     row_key_free(s->key);
     summary_free(&s->summary);
@@ -447,8 +447,8 @@ void find_transactions(struct run *r, const struct find_options *o)
         s.key = row_key_read(r, o->key);
         s.columns = log_columns_open(r);
     }
-    s.reader = log_reader_open(r, &(struct log_start){.since = o->since}, false);
-    while (s.reader && !s.is_over && log_reader_next(s.reader, &item)) {
+    s.decoder = log_decoder_open(r, &(struct log_start){.since = o->since}, false);
+    while (s.decoder && !s.is_over && log_decoder_next(s.decoder, &item)) {
         take_item(&s, &item);
         if (s.out.len && (s.out.len >= WRITE_BYTES || clock_seconds() >= s.write_at)) {
             write_lines(&s);
@@ -463,8 +463,8 @@ void find_put_lines(struct run *r, const struct log_place *from, size_t n, struc
     static const struct find_options all;
     struct log_item item;
     struct search s = search_new(r, &all);
-    s.reader = log_reader_open(r, &(struct log_start){.place = from}, false);
-    while (s.reader && s.found < n && log_reader_next(s.reader, &item)) {
+    s.decoder = log_decoder_open(r, &(struct log_start){.place = from}, false);
+    while (s.decoder && s.found < n && log_decoder_next(s.decoder, &item)) {
         take_item(&s, &item);
     }
     buf_bytes(out, s.out.data, s.out.len);

@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_TOOLS_ROWS_LOG_KEY_H
 #define HOLDFAST_TOOLS_ROWS_LOG_KEY_H
 
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 struct row_key;
 

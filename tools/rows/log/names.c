@@ -8,7 +8,7 @@
 #include "tools/rows/log/names.h"
 
 #include "protocol/base/mem.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* show.c: `holdfast log show`: prints the rows and the statements of transactions.
  *
- * Happy path: each row and each statement is printed when the reader returns it. The heading of a
+ * Happy path: each row and each statement is printed when the decoder returns it. The heading of a
  * transaction, and the statement that made some rows, wait until the filters let a row through.
  *
  * Failure modes: what was printed stays, and the run fails. A closed pipe is not a failure. */
@@ -31,7 +31,7 @@ struct show {
     struct txn_names *names;
     struct row_key *key;
     struct log_columns *columns;
-    struct log_reader *reader;
+    struct log_decoder *decoder;
     struct buf out;
     bool is_closed; /* nobody reads the output any more */
     bool has_printed;
@@ -151,7 +151,7 @@ static void take_query(struct show *s, const struct log_item *item)
         }
         return;
     }
-    if (collation_name(log_reader_format(s->reader, &format)->flavour,
+    if (collation_name(log_decoder_format(s->decoder, &format)->flavour,
                        event_query_session(q).collation, collation) &&
         charset_to_utf8(collation, text, &converted)) {
         text = (struct span){converted.data, converted.len};
@@ -481,8 +481,9 @@ void show_transactions(struct run *r, const struct show_options *options)
     s.key = options->key ? row_key_read(r, options->key) : NULL;
     s.columns = log_columns_open(r);
     struct log_start start = {.names = s.names, .since = options->since, .at_end = options->follow};
-    s.reader = run_ok(r) ? log_reader_open(r, &start, options->follow) : NULL;
-    while (s.reader && !s.is_closed && log_reader_next(s.reader, &item) && take_item(&s, &item)) {
+    s.decoder = run_ok(r) ? log_decoder_open(r, &start, options->follow) : NULL;
+    while (s.decoder && !s.is_closed && log_decoder_next(s.decoder, &item) &&
+           take_item(&s, &item)) {
     }
     write_output(&s);
     if (run_ok(r) && !s.is_closed && (!s.names || txn_names_check_found(r, s.names))) {
@@ -493,7 +494,7 @@ void show_transactions(struct run *r, const struct show_options *options)
             row_key_report(s.key);
         }
     }
-    log_reader_close(s.reader);
+    log_decoder_close(s.decoder);
     log_columns_close(s.columns);
     row_key_free(s.key);
     txn_names_free(s.names);

@@ -47,7 +47,7 @@ static void find_start(struct log_stream *s, const char *clause)
     if (!r->rows.nrows) {
         return;
     }
-    struct row_reader in = {.rows = &r->rows};
+    struct row_cursor in = {.rows = &r->rows};
     struct log_place place = {.era = row_number(&in, START_Era),
                               .offset = row_number(&in, START_Pos)};
     snprintf(place.file, sizeof place.file, "%s", row_text(&in, START_Log_name));

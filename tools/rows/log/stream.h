@@ -1,10 +1,10 @@
 /* stream.h: the events of the cluster's binlog as they are in its files, from a node. Private to
- * reader.c. The node leaves out the transactions that an era repeats. If the connection is lost,
+ * decoder.c. The node leaves out the transactions that an era repeats. If the connection is lost,
  * the stream continues after the last event that it has returned. */
 #ifndef HOLDFAST_TOOLS_ROWS_LOG_STREAM_H
 #define HOLDFAST_TOOLS_ROWS_LOG_STREAM_H
 
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 struct log_stream {
     struct run *r;
@@ -14,7 +14,7 @@ struct log_stream {
     struct event_format format;
     struct buf format_event;
     uint64_t bytes_read, bytes_expected; /* including those that the node has left out */
-    char *tables;                        /* see log_reader_want_tables; NULL: all */
+    char *tables;                        /* see log_decoder_want_tables; NULL: all */
     bool has_skipped;                    /* the node has left out transactions since that call */
 
     /* private */

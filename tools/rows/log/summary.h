@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TOOLS_ROWS_LOG_SUMMARY_H
 #define HOLDFAST_TOOLS_ROWS_LOG_SUMMARY_H
 
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 enum { SUMMARY_STATEMENT_MAX = 16 << 10 }; /* bytes of a statement that are kept */
 

@@ -43,7 +43,7 @@ struct statement {
 static size_t checksum_size(const struct undo *u)
 {
     struct span event;
-    return event_crc_size(log_reader_format(u->reader, &event), EVENT_TABLE_MAP);
+    return event_crc_size(log_decoder_format(u->decoder, &event), EVENT_TABLE_MAP);
 }
 
 /* The source logs the new transaction with the time in these headers. */
@@ -384,7 +384,7 @@ bool apply_prepare(struct undo *u)
             "%s has binlog_format=STATEMENT, with which it refuses row events. Set it to ROW, or use --sql",
             u->source.name);
     }
-    log_reader_format(u->reader, &event);
+    log_decoder_format(u->decoder, &event);
     if (event_build_format(&format, event.data, event.len, EVENT_FDE_CREATED_0, &em)) {
         return run_fail(u->r, ERROR_binlog_unreadable, "%s", em.text);
     }

@@ -268,7 +268,7 @@ static void take_item(struct undo *u, struct log_item *item)
             refuse_xa(u, item->txn);
         }
         if (u->in_mistake && txn_names_all_found(u->names)) {
-            tables_tell_reader(u, u->reader);
+            tables_tell_decoder(u, u->decoder);
         }
         u->in_mistake = false;
         break;
@@ -281,7 +281,8 @@ static void take_item(struct undo *u, struct log_item *item)
 bool collect_rest_of_mistake(struct undo *u)
 {
     struct log_item item;
-    while ((u->in_mistake || !txn_names_all_found(u->names)) && log_reader_next(u->reader, &item)) {
+    while ((u->in_mistake || !txn_names_all_found(u->names)) &&
+           log_decoder_next(u->decoder, &item)) {
         if (item.kind == LOG_BEGIN || item.kind == LOG_END) {
             u->in_mistake = item.kind == LOG_BEGIN && txn_names_take(u->names, item.txn);
         } else if (u->in_mistake) {
@@ -328,7 +329,7 @@ bool collect_catch_up(struct undo *u)
 {
     struct log_item item;
     wait_for_node(u);
-    while (run_ok(u->r) && log_reader_next(u->reader, &item)) {
+    while (run_ok(u->r) && log_decoder_next(u->decoder, &item)) {
         take_item(u, &item);
     }
     for (const struct table *t = u->tables; t; t = t->next) {
@@ -343,7 +344,7 @@ bool collect_catch_up(struct undo *u)
 bool collect_mistake(struct undo *u)
 {
     if (mistake_open(u) && wait_for_node(u)) {
-        u->reader = log_reader_open(u->r, &(struct log_start){.names = u->names}, false);
+        u->decoder = log_decoder_open(u->r, &(struct log_start){.names = u->names}, false);
     }
     return collect_catch_up(u) && txn_names_check_found(u->r, u->names);
 }

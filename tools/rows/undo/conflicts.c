@@ -190,14 +190,14 @@ static void find_causes(struct undo *u)
     }
     qsort(s.sorted, s.n, sizeof *s.sorted, compare_hashes);
     struct attempt attempt = run_attempt(u->r);
-    struct log_reader *reader = log_reader_open(u->r, &(struct log_start){.place = &u->first.place},
-                                                false);
+    struct log_decoder *decoder =
+        log_decoder_open(u->r, &(struct log_start){.place = &u->first.place}, false);
     struct log_item item;
     const char *own = (const char *)u->committed.data; /* our transactions, in their order */
     size_t next_own = 0;
     bool is_ours = false;
-    tables_tell_reader(u, reader);
-    while (reader && log_reader_next(reader, &item)) {
+    tables_tell_decoder(u, decoder);
+    while (decoder && log_decoder_next(decoder, &item)) {
         if (item.kind == LOG_BEGIN) {
             char name[LOG_NAME_SIZE];
             log_txn_name(item.txn, name);
@@ -208,7 +208,7 @@ static void find_causes(struct undo *u)
             search_rows(&s, &item);
         }
     }
-    log_reader_close(reader);
+    log_decoder_close(decoder);
     run_recover(u->r, attempt, "cannot find the causes of the conflicts");
     mem_free(s.sorted);
     mem_free(s.kinds);

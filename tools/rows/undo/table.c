@@ -23,13 +23,13 @@ struct table *table_find(const struct undo *u, const char *db, const char *name)
     return t;
 }
 
-void tables_tell_reader(const struct undo *u, struct log_reader *reader)
+void tables_tell_decoder(const struct undo *u, struct log_decoder *decoder)
 {
     LOCAL_BUF(list, RUN_TEXT_MAX);
     for (const struct table *t = u->tables; t; t = t->next) {
         pattern_append(&list, t->db, t->name);
     }
-    log_reader_want_tables(reader, list.err ? NULL : buf_cstr(&list));
+    log_decoder_want_tables(decoder, list.err ? NULL : buf_cstr(&list));
 }
 
 struct table *table_by_number(const struct undo *u, unsigned number)

@@ -482,7 +482,7 @@ void undo_transactions(struct run *r, const struct undo_options *options, struct
     progress_clear();
     conflicts_keep(&u, 0);
     mem_free(u.conflicts);
-    log_reader_close(u.reader);
+    log_decoder_close(u.decoder);
     txn_names_free(u.names);
     server_close(&u.source);
     tables_free(&u);

@@ -10,7 +10,7 @@
 #include "protocol/binlog/value.h"
 #include "protocol/wire/packet.h"
 #include "tools/common/client/progress.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 #include "tools/rows/log/schema.h"
 #include "tools/rows/undo/undo.h"
 
@@ -196,13 +196,13 @@ struct undo {
 
     /* collect.c */
     struct txn_names *names;
-    struct log_reader *reader;
+    struct log_decoder *decoder;
     struct log_txn first; /* of the mistake */
     uint64_t n_transactions;
     char *statement;                /* the first statement of the mistake; NULL: not logged */
     char dropped_by[LOG_NAME_SIZE]; /* later DDL that may have dropped a foreign key; "": none */
     unsigned later_effects;         /* of later DDL; see query_effects */
-    bool in_mistake;                /* the reader is in a transaction of the mistake */
+    bool in_mistake;                /* the decoder is in a transaction of the mistake */
     uint32_t cascades_from;         /* the changes from here on may belong to a cascade */
     bool has_new_ddl;               /* since the constraints were read */
     struct range watched;
@@ -252,8 +252,8 @@ bool table_has_name(const struct undo *u, const struct table *t, const char *db,
 struct table *table_by_number(const struct undo *u, unsigned number);
 /* Finds the table, or adds it with its schema. */
 struct table *table_get(struct undo *u, const char *db, const char *name);
-/* Lets the reader leave out the rows of all tables that table_find does not find now. */
-void tables_tell_reader(const struct undo *u, struct log_reader *reader);
+/* Lets the decoder leave out the rows of all tables that table_find does not find now. */
+void tables_tell_decoder(const struct undo *u, struct log_decoder *decoder);
 /* Makes it one of the tables to undo. If that is impossible, sets t->refusal. */
 void table_begin(struct undo *u, struct table *t, const struct log_item *first);
 void table_note_refusal(struct table *t, const char *reason, const char *fmt, ...) PRINTF_LIKE(3);

@@ -9,7 +9,7 @@
 #define HOLDFAST_TOOLS_ROWS_VERIFY_COMPARE_IMPL_H
 
 #include "protocol/base/mem.h"
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 #include "tools/rows/log/schema.h"
 #include "tools/rows/verify/lines.h"
 #include "tools/rows/verify/lossless_read.h"
@@ -176,10 +176,10 @@ bool window_is_of_table(const struct table *t, const struct log_item *item);
 #define RENAMED_TABLES "the tables that were renamed during the pass"
 
 /* Opens the log at this time, in seconds since 1970. Returns NULL if the run has failed. */
-struct log_reader *renames_open(struct comparison *c, uint64_t since);
+struct log_decoder *renames_open(struct comparison *c, uint64_t since);
 /* Reads to the end of the log, and replaces `renamed` with the names in the statements that have
  * moved rows to another table. Returns false if there are none. */
-bool renames_read(struct comparison *c, struct log_reader *reader, struct lines *renamed);
+bool renames_read(struct comparison *c, struct log_decoder *decoder, struct lines *renamed);
 /* If `table` is NULL, any table of the schema counts. */
 bool renames_have(const struct lines *renamed, const char *schema, const char *table);
 

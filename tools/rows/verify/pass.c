@@ -406,8 +406,8 @@ static void pass_compare_renamed(struct comparison *c)
     extra.on_progress = NULL;
     c->pass = &extra;
     c->renamed = &renamed;
-    struct log_reader *reader = renames_open(c, pass->renames_since);
-    for (unsigned round = 0; pair_continues(c) && renames_read(c, reader, &renamed); round++) {
+    struct log_decoder *decoder = renames_open(c, pass->renames_since);
+    for (unsigned round = 0; pair_continues(c) && renames_read(c, decoder, &renamed); round++) {
         if (round == TRIES) {
             pair_omit(c, RENAMED_TABLES, "clients keep renaming tables", true);
             break;
@@ -415,7 +415,7 @@ static void pass_compare_renamed(struct comparison *c)
         extra.place[0] = 0;
         pass_compare_schemas(c);
     }
-    log_reader_close(reader);
+    log_decoder_close(decoder);
     c->pass = pass;
     c->renamed = NULL;
     scan_free(scan);

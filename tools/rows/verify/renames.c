@@ -62,34 +62,34 @@ static void renames_take_ddl(struct comparison *c, const struct event_query *q,
     lines_free(&names.keys);
 }
 
-struct log_reader *renames_open(struct comparison *c, uint64_t since)
+struct log_decoder *renames_open(struct comparison *c, uint64_t since)
 {
     struct log_start start = {.since = (uint32_t)(since - CLOCK_SKEW_S)};
-    struct log_reader *reader = log_reader_open(c->r, &start, false);
+    struct log_decoder *decoder = log_decoder_open(c->r, &start, false);
     struct log_item first; /* it is the beginning of a transaction, and so has no statement */
     struct span format;
-    if (!reader) {
+    if (!decoder) {
         return NULL;
     }
-    log_reader_want_tables(reader, "mysql.none"); /* only the statements are needed */
-    (void)log_reader_next(reader, &first);
-    if (log_reader_began_at_oldest(reader) && log_reader_format(reader, &format)) {
+    log_decoder_want_tables(decoder, "mysql.none"); /* only the statements are needed */
+    (void)log_decoder_next(decoder, &first);
+    if (log_decoder_began_at_oldest(decoder) && log_decoder_format(decoder, &format)) {
         struct cur header = cur_of(format.data, format.len); /* it begins with the file's time */
         if (cur_u32(&header) > since + CLOCK_SKEW_S) {
             pair_omit(c, RENAMED_TABLES,
                       "the binlog since the beginning of the pass has been purged", true);
         }
     }
-    return reader;
+    return decoder;
 }
 
-bool renames_read(struct comparison *c, struct log_reader *reader, struct lines *renamed)
+bool renames_read(struct comparison *c, struct log_decoder *decoder, struct lines *renamed)
 {
     struct log_place end = window_end(c);
     struct log_item item;
     lines_free(renamed);
     window_await_log(c->r, &end);
-    while (run_ok(c->r) && log_reader_next(reader, &item)) {
+    while (run_ok(c->r) && log_decoder_next(decoder, &item)) {
         if (item.kind == LOG_QUERY && query_kind(&item.query) == QUERY_DDL) {
             renames_take_ddl(c, &item.query, renamed);
         } else if (item.kind == LOG_END) {

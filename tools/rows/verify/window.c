@@ -73,13 +73,14 @@ bool window_read(struct comparison *c, const struct log_place *begin, window_vis
     struct attempt attempt = run_attempt(r);
     if (log_place_compare(&from, &end) && window_await_log(r, &end)) {
         from.era = end.era;
-        struct log_reader *reader = log_reader_open(r, &(struct log_start){.place = &from}, false);
+        struct log_decoder *decoder = log_decoder_open(r, &(struct log_start){.place = &from},
+                                                       false);
         struct log_item item;
-        while (reader && log_reader_next(reader, &item) &&
+        while (decoder && log_decoder_next(decoder, &item) &&
                log_place_compare(&item.txn->place, &end) < 0) {
             visit(arg, &item);
         }
-        log_reader_close(reader);
+        log_decoder_close(decoder);
     }
     bool is_read = !run_recover(r, attempt, NULL);
     return pair_check_source(c) && is_read;

@@ -57,7 +57,7 @@ struct finding_text check_report_text(const struct check_report *report, enum ch
 
 /* ---- the cluster's record ---- */
 
-static struct finding finding_read(const struct row_reader *row)
+static struct finding finding_read(const struct row_cursor *row)
 {
     struct finding f = {.code = ""};
     snprintf(f.code, sizeof f.code, "%s", row_text(row, FINDING_Code));
@@ -70,7 +70,7 @@ bool check_report_load(struct run *r, uint32_t server_id, struct check_report *r
 {
     memset(report, 0, sizeof *report);
     run_sql(r, "SHOW SERVER FINDINGS");
-    for (struct row_reader row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
+    for (struct row_cursor row = {.rows = &r->rows}; run_ok(r) && row.row < r->rows.nrows;
          row.row++) {
         const struct check_row *check = check_find(row_text(&row, FINDING_Name));
         if (row_number(&row, FINDING_Server_id) == server_id && check) {

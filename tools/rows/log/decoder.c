@@ -1,4 +1,4 @@
-/* reader.c: reads the cluster's binlog from a node, as transactions with statements and rows.
+/* decoder.c: reads the cluster's binlog from a node, as transactions with statements and rows.
  *
  * stream.c supplies the events; this file turns them into items.
  *
@@ -8,7 +8,7 @@
  *
  * Failure modes: an event that cannot be read fails the run, with its position. Only a table whose
  * columns cannot be read does not: the caller may not care about that table. */
-#include "tools/rows/log/reader.h"
+#include "tools/rows/log/decoder.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
@@ -37,7 +37,7 @@ struct kept_table {
     struct kept_table *next;
 };
 
-struct log_reader {
+struct log_decoder {
     struct log_stream stream;
     struct txn tracker;
     struct log_txn txn;
@@ -95,21 +95,21 @@ static void free_table(struct kept_table *kept)
     mem_free(kept);
 }
 
-static void forget_tables(struct log_reader *reader)
+static void forget_tables(struct log_decoder *decoder)
 {
     for (size_t i = 0; i < TABLE_BUCKETS; i++) {
-        while (reader->tables[i]) {
-            struct kept_table *kept = reader->tables[i];
-            reader->tables[i] = kept->next;
+        while (decoder->tables[i]) {
+            struct kept_table *kept = decoder->tables[i];
+            decoder->tables[i] = kept->next;
             free_table(kept);
         }
     }
-    reader->tables_bytes = 0;
+    decoder->tables_bytes = 0;
 }
 
-static struct kept_table **find_table(struct log_reader *reader, uint64_t id)
+static struct kept_table **find_table(struct log_decoder *decoder, uint64_t id)
 {
-    struct kept_table **at = &reader->tables[id % TABLE_BUCKETS];
+    struct kept_table **at = &decoder->tables[id % TABLE_BUCKETS];
     while (*at && (*at)->id != id) {
         at = &(*at)->next;
     }
@@ -133,7 +133,7 @@ static int read_table(const struct event_format *f, struct span event, struct lo
     return rv || (cur_ok(&db) && cur_ok(&name)) ? rv : event_malformed(event.data, event.len, em);
 }
 
-static int take_table_map(struct log_reader *reader, const struct event_format *f,
+static int take_table_map(struct log_decoder *decoder, const struct event_format *f,
                           struct span event, struct errmsg *em)
 {
     struct cur c;
@@ -141,13 +141,13 @@ static int take_table_map(struct log_reader *reader, const struct event_format *
     if (rv) {
         return rv;
     }
-    if (!reader->is_in_statement && reader->tables_bytes > TABLES_BYTES) {
-        forget_tables(reader);
+    if (!decoder->is_in_statement && decoder->tables_bytes > TABLES_BYTES) {
+        forget_tables(decoder);
     }
-    reader->is_in_statement = true;
+    decoder->is_in_statement = true;
     struct span body = {c.p, cur_left(&c)};
     uint64_t id = cur_le(&c, 6);
-    struct kept_table **at = find_table(reader, id), *old = *at;
+    struct kept_table **at = find_table(decoder, id), *old = *at;
     if (old && old->table.body.len == body.len &&
         !memcmp(old->table.body.data, body.data, body.len)) {
         return 0;
@@ -159,30 +159,30 @@ static int take_table_map(struct log_reader *reader, const struct event_format *
     }
     struct log_table *table = &(*at)->table;
     rv = read_table(f, event, table, em);
-    reader->tables_bytes += sizeof **at + body.len + table->map.n * sizeof *table->map.columns;
+    decoder->tables_bytes += sizeof **at + body.len + table->map.n * sizeof *table->map.columns;
     return rv;
 }
 
 /* ---- the content of an event; these return 1 for an item, 0 for none, or an error ---- */
 
-static int take_rows(struct log_reader *reader, const struct event_format *f, struct span event,
+static int take_rows(struct log_decoder *decoder, const struct event_format *f, struct span event,
                      struct log_item *item, struct errmsg *em)
 {
-    int rv = rows_event_read(f, event.data, event.len, &reader->unpacked, &item->rows, em);
+    int rv = rows_event_read(f, event.data, event.len, &decoder->unpacked, &item->rows, em);
     if (rv) {
         return rv;
     }
-    reader->is_in_statement = !(item->rows.flags & ROWS_STATEMENT_END);
+    decoder->is_in_statement = !(item->rows.flags & ROWS_STATEMENT_END);
     if (!cur_left(&item->rows.rows)) {
         return 0; /* it only ends the statement */
     }
-    struct kept_table *kept = *find_table(reader, item->rows.table_id);
+    struct kept_table *kept = *find_table(decoder, item->rows.table_id);
     if (!kept) {
         return err_set(em, E_MALFORMED, "rows of a table that no event has described");
     }
     if (probe_is_row(item->rows.rows) &&
         probe_is_table(f->flavour, kept->table.map.db, kept->table.map.table)) {
-        reader->txn.has_probe_row = true;
+        decoder->txn.has_probe_row = true;
         return 0;
     }
     item->kind = LOG_ROWS;
@@ -190,27 +190,27 @@ static int take_rows(struct log_reader *reader, const struct event_format *f, st
     return 1;
 }
 
-static int take_fragment(struct log_reader *reader, struct event_format f, struct span event,
+static int take_fragment(struct log_decoder *decoder, struct event_format f, struct span event,
                          struct log_item *item, struct errmsg *em)
 {
-    const struct buf *joined = &reader->joiner.event;
+    const struct buf *joined = &decoder->joiner.event;
     struct cur body;
     int rv = event_body(&f, event.data, event.len, &body, em);
-    rv = rv ? rv : fragment_join(&reader->joiner, body, em);
+    rv = rv ? rv : fragment_join(&decoder->joiner, body, em);
     f.checksum = CHECKSUM_NONE;
-    return rv > 0 ? take_rows(reader, &f, (struct span){joined->data, joined->len}, item, em) : rv;
+    return rv > 0 ? take_rows(decoder, &f, (struct span){joined->data, joined->len}, item, em) : rv;
 }
 
-static int take_query(struct log_reader *reader, const struct event_format *f, struct span event,
+static int take_query(struct log_decoder *decoder, const struct event_format *f, struct span event,
                       struct log_item *item, struct errmsg *em)
 {
     struct event_query *q = &item->query;
     int rv = event_query_read(f, event.data, event.len, q, em);
     if (!rv && event.data[4] == EVENT_QUERY_COMPRESSED) {
-        buf_reset(&reader->unpacked);
-        rv = deflated_unpack(cur_of(q->text, q->text_len), &reader->unpacked, em);
-        q->text = (const char *)reader->unpacked.data;
-        q->text_len = reader->unpacked.len;
+        buf_reset(&decoder->unpacked);
+        rv = deflated_unpack(cur_of(q->text, q->text_len), &decoder->unpacked, em);
+        q->text = (const char *)decoder->unpacked.data;
+        q->text_len = decoder->unpacked.len;
     }
     item->kind = LOG_QUERY;
     return rv ? rv : 1;
@@ -232,46 +232,46 @@ static int take_statement(const struct event_format *f, struct span event, struc
     return 1;
 }
 
-static int begin_unpacking(struct log_reader *reader, struct span event, struct errmsg *em)
+static int begin_unpacking(struct log_decoder *decoder, struct span event, struct errmsg *em)
 {
     struct event_payload payload;
-    if (reader->is_unpacking) {
+    if (decoder->is_unpacking) {
         return err_set(em, E_MALFORMED, "a compressed transaction inside of another one");
     }
-    reader->payload = reader->payload ? reader->payload : payload_stream_new();
-    reader->payload_format = reader->stream.format;
-    reader->payload_format.checksum = CHECKSUM_NONE;
-    reader->is_unpacking = true;
-    int rv = event_payload_read(&reader->stream.format, event.data, event.len, &payload, em);
-    return rv ? rv : payload_stream_begin(reader->payload, &payload, em);
+    decoder->payload = decoder->payload ? decoder->payload : payload_stream_new();
+    decoder->payload_format = decoder->stream.format;
+    decoder->payload_format.checksum = CHECKSUM_NONE;
+    decoder->is_unpacking = true;
+    int rv = event_payload_read(&decoder->stream.format, event.data, event.len, &payload, em);
+    return rv ? rv : payload_stream_begin(decoder->payload, &payload, em);
 }
 
-static int take_content(struct log_reader *reader, const struct event_format *f, struct span event,
-                        struct log_item *item, struct errmsg *em)
+static int take_content(struct log_decoder *decoder, const struct event_format *f,
+                        struct span event, struct log_item *item, struct errmsg *em)
 {
     struct cur body;
     uint8_t type = event.data[4];
-    if (reader->joiner.previous && type != EVENT_ROWS_FRAGMENT) {
+    if (decoder->joiner.previous && type != EVENT_ROWS_FRAGMENT) {
         return err_set(em, E_MALFORMED, "a row event is missing its last fragment");
     }
     switch (type) {
-    case EVENT_ROWS_FRAGMENT: return take_fragment(reader, *f, event, item, em);
-    case EVENT_TABLE_MAP: return take_table_map(reader, f, event, em);
+    case EVENT_ROWS_FRAGMENT: return take_fragment(decoder, *f, event, item, em);
+    case EVENT_TABLE_MAP: return take_table_map(decoder, f, event, em);
     case EVENT_QUERY:
     case EVENT_QUERY_COMPRESSED:
-    case EVENT_EXECUTE_LOAD_QUERY: return take_query(reader, f, event, item, em);
+    case EVENT_EXECUTE_LOAD_QUERY: return take_query(decoder, f, event, item, em);
     case EVENT_ROWS_QUERY:
     case EVENT_ANNOTATE_ROWS: return take_statement(f, event, item, em);
-    case EVENT_TRANSACTION_PAYLOAD: return begin_unpacking(reader, event, em);
+    case EVENT_TRANSACTION_PAYLOAD: return begin_unpacking(decoder, event, em);
     case EVENT_INCIDENT: item->kind = LOG_INCIDENT; return 1;
     case EVENT_XA_PREPARE: /* its first byte says ONE PHASE, which is a commit */
-        reader->txn.is_xa_prepare = event_body(f, event.data, event.len, &body, NULL) ||
-                                    !cur_u8(&body);
+        decoder->txn.is_xa_prepare = event_body(f, event.data, event.len, &body, NULL) ||
+                                     !cur_u8(&body);
         return 0;
     default: break;
     }
     if (event_is_rows(type)) {
-        return take_rows(reader, f, event, item, em);
+        return take_rows(decoder, f, event, item, em);
     }
     if (!event_type_is_known(type) && !(le_u16(event.data + 17) & EVENT_FLAG_IGNORABLE)) {
         return err_set(em, E_UNSUPPORTED, "an event of unknown type %u, which may change rows",
@@ -282,13 +282,13 @@ static int take_content(struct log_reader *reader, const struct event_format *f,
 
 /* ---- transactions ---- */
 
-static void show_progress(struct log_reader *reader)
+static void show_progress(struct log_decoder *decoder)
 {
-    struct log_stream *s = &reader->stream;
+    struct log_stream *s = &decoder->stream;
     char time[LOG_TIME_SIZE];
-    reader->looked_up_at = s->bytes_read;
+    decoder->looked_up_at = s->bytes_read;
     if (run_check_interrupt(s->r) && s->bytes_read < s->bytes_expected) {
-        log_time_text(reader->txn.time, time);
+        log_time_text(decoder->txn.time, time);
         progress_show(s->bytes_read, s->bytes_expected, "%s of %s  %s",
                       units_size_text(s->bytes_read).text, units_size_text(s->bytes_expected).text,
                       time);
@@ -296,56 +296,56 @@ static void show_progress(struct log_reader *reader)
 }
 
 /* Takes the event that the stream has just returned. Returns 1 if it begins a transaction. */
-static int track_event(struct log_reader *reader, struct errmsg *em)
+static int track_event(struct log_decoder *decoder, struct errmsg *em)
 {
-    const struct log_stream *s = &reader->stream;
-    struct span event = reader->event;
-    bool was_open = txn_is_open(&reader->tracker), is_gtid = event_is_gtid(event.data[4]);
-    int where = txn_feed(&reader->tracker, &s->format, event.data, event.len, em);
+    const struct log_stream *s = &decoder->stream;
+    struct span event = decoder->event;
+    bool was_open = txn_is_open(&decoder->tracker), is_gtid = event_is_gtid(event.data[4]);
+    int where = txn_feed(&decoder->tracker, &s->format, event.data, event.len, em);
     if (where < 0 || where == TXN_BETWEEN) {
         return where < 0 ? where : 0;
     }
-    reader->has_content = !is_gtid;
-    reader->ends_transaction = where == TXN_END;
+    decoder->has_content = !is_gtid;
+    decoder->ends_transaction = where == TXN_END;
     if (was_open) {
         return 0;
     }
     struct event_gtid g = {.time = le_u32(event.data)};
     int rv = is_gtid ? event_gtid_read(&s->format, event.data, event.len, &g, em) : 0;
-    reader->txn = (struct log_txn){
+    decoder->txn = (struct log_txn){
         .gtid = g.gtid, .place = s->next, .server_id = le_u32(event.data + 5), .time = g.time};
-    reader->txn.place.offset -= event.len;
-    reader->is_in_statement = false;
+    decoder->txn.place.offset -= event.len;
+    decoder->is_in_statement = false;
     return rv ? rv : 1;
 }
 
-bool log_reader_next(struct log_reader *reader, struct log_item *item)
+bool log_decoder_next(struct log_decoder *decoder, struct log_item *item)
 {
-    struct log_stream *s = &reader->stream;
+    struct log_stream *s = &decoder->stream;
     struct errmsg em;
     struct span inner;
     int rv = 0;
-    item->txn = &reader->txn;
+    item->txn = &decoder->txn;
     while (!rv && run_ok(s->r)) {
-        if (reader->has_content) {
-            reader->has_content = false;
-            rv = take_content(reader, &s->format, reader->event, item, &em);
-        } else if (reader->is_unpacking) {
-            rv = payload_stream_next(reader->payload, &inner, &em);
-            reader->is_unpacking = rv > 0;
-            rv = rv > 0 ? take_content(reader, &reader->payload_format, inner, item, &em) : rv;
-        } else if (reader->ends_transaction) {
-            reader->ends_transaction = false;
+        if (decoder->has_content) {
+            decoder->has_content = false;
+            rv = take_content(decoder, &s->format, decoder->event, item, &em);
+        } else if (decoder->is_unpacking) {
+            rv = payload_stream_next(decoder->payload, &inner, &em);
+            decoder->is_unpacking = rv > 0;
+            rv = rv > 0 ? take_content(decoder, &decoder->payload_format, inner, item, &em) : rv;
+        } else if (decoder->ends_transaction) {
+            decoder->ends_transaction = false;
             item->kind = LOG_END;
             rv = 1;
-        } else if (log_stream_next(s, &reader->event)) {
+        } else if (log_stream_next(s, &decoder->event)) {
             item->kind = LOG_BEGIN;
-            rv = track_event(reader, &em);
-            if (s->bytes_read - reader->looked_up_at > LOOK_UP_BYTES) {
-                show_progress(reader);
+            rv = track_event(decoder, &em);
+            if (s->bytes_read - decoder->looked_up_at > LOOK_UP_BYTES) {
+                show_progress(decoder);
             }
         } else {
-            if (txn_is_open(&reader->tracker)) {
+            if (txn_is_open(&decoder->tracker)) {
                 run_fail(s->r, ERROR_binlog_unreadable,
                          "the node ended the binlog in the middle of a transaction");
             }
@@ -355,7 +355,7 @@ bool log_reader_next(struct log_reader *reader, struct log_item *item)
     if (rv < 0) {
         run_fail(s->r, ERROR_binlog_unreadable,
                  "cannot read the event at %" PRIu64 "/%s:%" PRIu64 ": %s", s->next.era,
-                 s->next.file, s->next.offset - reader->event.len, em.text);
+                 s->next.file, s->next.offset - decoder->event.len, em.text);
     }
     if (rv <= 0) {
         progress_clear();
@@ -363,51 +363,51 @@ bool log_reader_next(struct log_reader *reader, struct log_item *item)
     return rv > 0 && run_ok(s->r);
 }
 
-struct log_reader *log_reader_open(struct run *r, const struct log_start *start, bool follow)
+struct log_decoder *log_decoder_open(struct run *r, const struct log_start *start, bool follow)
 {
-    struct log_reader *reader = mem_new(sizeof *reader);
-    buf_init(&reader->unpacked, EVENT_SIZE_MAX);
-    buf_init(&reader->joiner.event, UINT32_MAX);
-    txn_init(&reader->tracker);
-    if (!log_stream_open(&reader->stream, r, start, follow)) {
-        log_reader_close(reader);
+    struct log_decoder *decoder = mem_new(sizeof *decoder);
+    buf_init(&decoder->unpacked, EVENT_SIZE_MAX);
+    buf_init(&decoder->joiner.event, UINT32_MAX);
+    txn_init(&decoder->tracker);
+    if (!log_stream_open(&decoder->stream, r, start, follow)) {
+        log_decoder_close(decoder);
         return NULL;
     }
-    return reader;
+    return decoder;
 }
 
-void log_reader_close(struct log_reader *reader)
+void log_decoder_close(struct log_decoder *decoder)
 {
-    if (reader) {
+    if (decoder) {
         progress_clear();
-        log_stream_close(&reader->stream);
-        forget_tables(reader);
-        payload_stream_free(reader->payload);
-        buf_free(&reader->unpacked);
-        buf_free(&reader->joiner.event);
-        mem_free(reader);
+        log_stream_close(&decoder->stream);
+        forget_tables(decoder);
+        payload_stream_free(decoder->payload);
+        buf_free(&decoder->unpacked);
+        buf_free(&decoder->joiner.event);
+        mem_free(decoder);
     }
 }
 
-void log_reader_want_tables(struct log_reader *reader, const char *patterns)
+void log_decoder_want_tables(struct log_decoder *decoder, const char *patterns)
 {
-    if (reader) {
-        log_stream_want_tables(&reader->stream, patterns);
+    if (decoder) {
+        log_stream_want_tables(&decoder->stream, patterns);
     }
 }
 
-bool log_reader_has_skipped(const struct log_reader *reader)
+bool log_decoder_has_skipped(const struct log_decoder *decoder)
 {
-    return reader->stream.has_skipped;
+    return decoder->stream.has_skipped;
 }
 
-bool log_reader_began_at_oldest(const struct log_reader *reader)
+bool log_decoder_began_at_oldest(const struct log_decoder *decoder)
 {
-    return reader->stream.began_at_oldest;
+    return decoder->stream.began_at_oldest;
 }
 
-const struct event_format *log_reader_format(const struct log_reader *reader, struct span *event)
+const struct event_format *log_decoder_format(const struct log_decoder *decoder, struct span *event)
 {
-    *event = (struct span){reader->stream.format_event.data, reader->stream.format_event.len};
-    return event->len ? &reader->stream.format : NULL;
+    *event = (struct span){decoder->stream.format_event.data, decoder->stream.format_event.len};
+    return event->len ? &decoder->stream.format : NULL;
 }

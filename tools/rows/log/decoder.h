@@ -1,13 +1,13 @@
-/* reader.h: reads the cluster's binlog from a node, as transactions with statements and rows.
+/* decoder.h: reads the cluster's binlog from a node, as transactions with statements and rows.
  *
- * The reader crosses all eras, and returns each transaction once. It unpacks compressed events and
+ * The decoder crosses all eras, and returns each transaction once. It unpacks compressed events and
  * transactions, with bounded memory. It has a dedicated connection, so r->node stays usable. If
  * that connection is lost, it continues at the same place, through any node. On a terminal it shows
- * its progress. Errors are recorded in the run (run.h): the reader never ends early without one.
+ * its progress. Errors are recorded in the run (run.h): the decoder never ends early without one.
  *
- * The caller owns the reader and uses it on one thread. */
-#ifndef HOLDFAST_TOOLS_ROWS_LOG_READER_H
-#define HOLDFAST_TOOLS_ROWS_LOG_READER_H
+ * The caller owns the decoder and uses it on one thread. */
+#ifndef HOLDFAST_TOOLS_ROWS_LOG_DECODER_H
+#define HOLDFAST_TOOLS_ROWS_LOG_DECODER_H
 
 #include "protocol/binlog/query.h"
 #include "protocol/binlog/rows.h"
@@ -29,7 +29,7 @@ struct log_txn {
     /* It is the first part of an XA transaction in two phases; another one commits it or rolls it
      * back. Known at LOG_END. */
     bool is_xa_prepare;
-    bool has_probe_row; /* the reader omits that row (protocol/binlog/probe.h); known at LOG_END */
+    bool has_probe_row; /* the decoder omits that row (protocol/binlog/probe.h); known at LOG_END */
 };
 
 /* Negative, 0 or positive: is `a` before, at or after `b` in the log? */
@@ -41,7 +41,7 @@ void log_time_text(uint32_t time, char text[LOG_TIME_SIZE]);     /* "2026-11-21 
 void log_time_json(uint32_t time, char text[LOG_TIME_SIZE + 1]); /* "2026-11-21T14:03:11Z" */
 
 /* A table as one TABLE_MAP event describes it. Equal events give the same struct, as long as the
- * reader keeps it: at least until the end of the statement. */
+ * decoder keeps it: at least until the end of the statement. */
 struct log_table {
     struct table_map map;
     /* Why the columns could not be read, such as an unknown type; NULL: they were. Otherwise `map`
@@ -60,7 +60,7 @@ enum log_item_kind {
     LOG_END        /* the transaction ends */
 };
 
-/* One piece of a transaction, as log_reader_next returns it. Its pointers are valid until that
+/* One piece of a transaction, as log_decoder_next returns it. Its pointers are valid until that
  * function is called again. */
 struct log_item {
     enum log_item_kind kind;
@@ -70,7 +70,7 @@ struct log_item {
     struct rows_event rows;
 };
 
-struct log_reader;
+struct log_decoder;
 
 /* The first of these that is given says where to begin. Without any: at the oldest transaction. */
 struct log_start {
@@ -80,25 +80,26 @@ struct log_start {
     bool at_end;
 };
 
-/* NULL: the run has failed. follow: the reader has no end, but waits for new commits. */
-struct log_reader *log_reader_open(struct run *r, const struct log_start *start, bool follow);
-void log_reader_close(struct log_reader *reader); /* NULL is allowed */
+/* NULL: the run has failed. follow: the decoder has no end, but waits for new commits. */
+struct log_decoder *log_decoder_open(struct run *r, const struct log_start *start, bool follow);
+void log_decoder_close(struct log_decoder *decoder); /* NULL is allowed */
 
 /* Returns false at the end of what is committed, or if the run has failed. A call after the end
  * goes on with what was committed since. */
-bool log_reader_next(struct log_reader *reader, struct log_item *item);
+bool log_decoder_next(struct log_decoder *decoder, struct log_item *item);
 
-/* From now on the reader may leave out transactions that only change rows of other tables than
+/* From now on the decoder may leave out transactions that only change rows of other tables than
  * these (protocol/binlog/pattern.h; NULL: it leaves out none). It returns all others completely,
  * and never leaves out DDL, other statements or incidents. */
-void log_reader_want_tables(struct log_reader *reader, const char *patterns);
-bool log_reader_has_skipped(const struct log_reader *reader); /* has it left out any? */
+void log_decoder_want_tables(struct log_decoder *decoder, const char *patterns);
+bool log_decoder_has_skipped(const struct log_decoder *decoder); /* has it left out any? */
 
-/* Did the reader begin with the oldest transaction that the cluster has? */
-bool log_reader_began_at_oldest(const struct log_reader *reader);
+/* Did the decoder begin with the oldest transaction that the cluster has? */
+bool log_decoder_began_at_oldest(const struct log_decoder *decoder);
 
 /* The format description event of the file that was read last: its bytes, and as the result its
  * content. NULL: none was read yet. */
-const struct event_format *log_reader_format(const struct log_reader *reader, struct span *event);
+const struct event_format *log_decoder_format(const struct log_decoder *decoder,
+                                              struct span *event);
 
 #endif
