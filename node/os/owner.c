@@ -23,7 +23,7 @@
 
 enum { LINKS_MAX = 40 /* in one path, as in the kernel */, NO_GROUP = 65534 };
 /* Neither the distributions nor systemd allocate 65520 to 65533. */
-enum { READER_ID = 65529 };
+enum { DOWNLOADER_ID = 65529 };
 
 /* ---- who controls a path ---- */
 
@@ -225,14 +225,14 @@ static struct owner owner_if_possible(uid_t id)
     return is_possible ? (struct owner){id, id} : (struct owner){geteuid(), getegid()};
 }
 
-struct owner owner_of_readers(void)
+struct owner owner_of_downloaders(void)
 {
-    return owner_if_possible(owner_find_unnamed(READER_ID));
+    return owner_if_possible(owner_find_unnamed(DOWNLOADER_ID));
 }
 
 struct owner owner_of_sandbox(void)
 {
-    return owner_if_possible(owner_find_unnamed(owner_find_unnamed(READER_ID) - 1));
+    return owner_if_possible(owner_find_unnamed(owner_find_unnamed(DOWNLOADER_ID) - 1));
 }
 
 /* What the end of a block restores. An inner block does nothing, so one copy is enough. */

@@ -32,12 +32,12 @@ int owner_become(struct owner owner, struct errmsg *em);
 int owner_become_of(const char *path, struct errmsg *em); /* owner_find and owner_become */
 
 /* The user as whom root reads an archive. It has no entry in the user database, so that it owns no
- * file, and no other process can trace a reader and learn the archive's key. The result is the
+ * file, and no other process can trace a downloader and learn the archive's key. The result is the
  * present user if that is not root, or if a user namespace or a missing capability prevents the
  * change. */
-struct owner owner_of_readers(void);
+struct owner owner_of_downloaders(void);
 /* Returns the unprivileged user for the vendors' programs that open a backup. It is separate from
- * owner_of_readers, because the readers have the archive's key. */
+ * owner_of_downloaders, because the downloaders have the archive's key. */
 struct owner owner_of_sandbox(void);
 
 /* Has that user's privileges until the end of the block. This is only for commands that need root

@@ -148,7 +148,7 @@ def test_the_temporary_node_has_no_privilege_no_secret_and_only_its_directory(wo
 
 
 @flavours(full=MARIADB)
-def test_a_restore_continues_when_the_reader_of_its_cache_is_killed(world):
+def test_a_restore_continues_when_the_downloader_of_its_cache_is_killed(world):
     s3 = world.s3()
     site = Site(world, s3)
     site.backup()

@@ -1,4 +1,4 @@
-/* test_opener.c: a reader that has turned hostile gets no file outside the archive. */
+/* test_opener.c: a downloader that has turned hostile gets no file outside the archive. */
 #include "tools/backup/archive/opener.h"
 
 #include "protocol/base/mem.h"

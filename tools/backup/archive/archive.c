@@ -207,8 +207,8 @@ int archive_read_object(struct archive *a, struct object_request q, struct errms
     LOCAL_BUF(record, OBJECT_MAX);
     q.content = q.content ? q.content : &content;
     q.record = q.record ? q.record : &record;
-    if (a->remote->reader) {
-        return reader_read_object(a->remote, q, em);
+    if (a->remote->downloader) {
+        return downloader_read_object(a->remote, q, em);
     }
     size_t before = q.content->len;
     bool varies = false;

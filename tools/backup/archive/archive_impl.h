@@ -34,7 +34,8 @@ struct object_request {
 
 /* Every read of an object ends here. */
 int archive_read_object(struct archive *a, struct object_request q, struct errmsg *em);
-int reader_read_object(struct remote *r, struct object_request q, struct errmsg *em); /* reader.c */
+int downloader_read_object(struct remote *r, struct object_request q,
+                           struct errmsg *em); /* downloader.c */
 
 /* Reads and verifies a whole object, and appends its content. `file` gets the description that a
  * piece or a description has. Both may be NULL. */

@@ -1,5 +1,5 @@
 /* opener.h: opens the archive's files, and gets its credentials, for a process that has dropped its
- * privileges (reader.h).
+ * privileges (downloader.h).
  *
  * They cannot all be opened in advance: a directory has many objects, and credentials change during
  * a long restore. So a small process keeps the privileges. It reads no object. */

@@ -39,7 +39,7 @@ int remote_open(const struct archive_access *access, struct remote **out, struct
 void remote_close(struct remote *r)
 {
     if (r) {
-        reader_stop(r->reader);
+        downloader_stop(r->downloader);
         r->kind->close(r);
         mem_free(r->url);
         mem_free(r);
@@ -151,7 +151,7 @@ int remote_get(struct remote *r, const char *key, uint64_t from, size_t n, struc
                struct errmsg *em)
 {
     size_t before = out->len;
-    CHECK(!r->reader);
+    CHECK(!r->downloader);
     int rv = r->kind->get(r, remote_checked(key), n ? from : 0, n, out, em);
     if (rv) {
         out->len = before;
@@ -169,6 +169,6 @@ int remote_list(struct remote *r, const char *folder, bool deep,
                 struct errmsg *em)
 {
     struct remote_listing listing = {remote_checked(folder), deep, each, arg};
-    return r->reader ? reader_list(r, &listing, em)
-                     : remote_explain(r, r->kind->list(r, &listing, em), "list", folder, em);
+    return r->downloader ? downloader_list(r, &listing, em)
+                         : remote_explain(r, r->kind->list(r, &listing, em), "list", folder, em);
 }

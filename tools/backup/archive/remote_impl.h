@@ -38,10 +38,11 @@ struct remote_meter {
 
 struct remote {
     const struct remote_kind *kind;
-    char *url;             /* for messages: without parameters, and without a slash at its end */
-    char *directory;       /* REMOTE_DIRECTORY */
-    struct s3 *s3;         /* REMOTE_S3 */
-    struct reader *reader; /* the process that uses the storage instead of this one; or NULL */
+    char *url;       /* for messages: without parameters, and without a slash at its end */
+    char *directory; /* REMOTE_DIRECTORY */
+    struct s3 *s3;   /* REMOTE_S3 */
+    struct downloader
+        *downloader; /* the process that uses the storage instead of this one; or NULL */
 
     struct remote_meter own_meter, *meter;
     bool (*tick)(void *arg);
@@ -56,9 +57,9 @@ bool remote_pace(struct remote *r, size_t n); /* waits until the rate allows n m
 /* How many of n bytes to move before the next remote_pace. */
 size_t remote_portion(const struct remote *r, size_t n);
 
-/* ---- reader.c ---- */
+/* ---- downloader.c ---- */
 
-int reader_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em);
-void reader_stop(struct reader *reader); /* NULL is allowed */
+int downloader_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em);
+void downloader_stop(struct downloader *downloader); /* NULL is allowed */
 
 #endif

@@ -106,7 +106,7 @@ void program_warn_if_unconfined(void)
     if (!has_warned && !confine_has_landlock()) {
         report_warn(MSG_NO_LANDLOCK);
     }
-    if (!has_warned && !owner_of_readers().uid) {
+    if (!has_warned && !owner_of_downloaders().uid) {
         report_warn("the archive is read as root, because this container allows no other user");
     }
     has_warned = true;

@@ -7,7 +7,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "tools/backup/archive/reader.h"
+#include "tools/backup/archive/downloader.h"
 #include "tools/common/client/parent.h"
 
 #include <errno.h>
@@ -176,13 +176,13 @@ static void *transfer_download_parts(void *arg)
     return NULL;
 }
 
-/* Opens the archive, and drops the privileges. A reader cannot write to a directory. */
+/* Opens the archive, and drops the privileges. A downloader cannot write to a directory. */
 static int transfer_open(const struct transfer_job *job, struct archive_access *access,
                          pid_t parent, struct archive **archive, struct errmsg *em)
 {
     struct owner writer;
     if (job->size || strncmp(access->url, "file:", 5) != 0) {
-        return reader_become(access, job->cluster, NULL, parent, archive, em);
+        return downloader_become(access, job->cluster, NULL, parent, archive, em);
     }
     int rv = archive_open(access, job->cluster, archive, em);
     rv = rv ? rv : backup_find_writer(*archive, &writer, em);

@@ -6,7 +6,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/backup/archive/reader.h"
+#include "tools/backup/archive/downloader.h"
 #include "tools/backup/create/backup_records.h"
 #include "tools/common/client/progress.h"
 #include "tools/server/host/schema_directories.h"
@@ -330,7 +330,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, struct unpacke
     if (!run_ok(r)) {
         return false;
     }
-    if (reader_open(o->access, o->cluster, &archive, &em)) {
+    if (downloader_open(o->access, o->cluster, &archive, &em)) {
         return run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     u->lease = mem_new(sizeof *u->lease);

@@ -15,7 +15,7 @@
 #include "storage/seed.h"
 #include "storage/store.h"
 #include "tools/backup/archive/archive.h"
-#include "tools/backup/archive/reader.h"
+#include "tools/backup/archive/downloader.h"
 #include "tools/common/client/progress.h"
 
 #include <errno.h>
@@ -157,7 +157,7 @@ bool from_archive_open(struct restore *x)
     size_t n_pieces = 0;
     struct errmsg em;
     program_warn_if_unconfined();
-    if (reader_open(&x->options->from, x->options->cluster, &f->archive, &em) ||
+    if (downloader_open(&x->options->from, x->options->cluster, &f->archive, &em) ||
         archive_list_pieces(f->archive, &pieces, &n_pieces, &em) ||
         archive_list_names(f->archive, &f->names, &f->n_names, &em)) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
@@ -317,7 +317,7 @@ bool from_archive_serve(struct restore *x)
     struct from_archive *f = x->from;
     struct errmsg em;
     f->node.dir.is_entered_by_root = true;
-    if (find_needed_files(x) && scratch_make(x->r, &f->node.dir, NULL, owner_of_readers()) &&
+    if (find_needed_files(x) && scratch_make(x->r, &f->node.dir, NULL, owner_of_downloaders()) &&
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, ERROR_archive_error, "%s", em.text);
     }

@@ -6,7 +6,7 @@
 
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
-#include "tools/backup/archive/reader.h"
+#include "tools/backup/archive/downloader.h"
 #include "tools/backup/create/backup_records.h"
 #include "tools/backup/create/transfer.h"
 #include "tools/common/client/progress.h"
@@ -105,7 +105,7 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
     struct backup_id *ids = NULL;
     struct errmsg em;
     if (backup_records_find_place(r, &o.from, o.cluster, &place) &&
-        reader_open(&place.access, place.cluster, &archive, &em)) {
+        downloader_open(&place.access, place.cluster, &archive, &em)) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
     }
     size_t n = run_ok(r) ? unpack_list(r, archive, o.backup, !o.from.url, &ids) : 0;

@@ -4,8 +4,9 @@
  * server, or on that of --via. It has no account but the restore account. At the end it is killed,
  * and its directory is removed.
  *
- * The node has the user of the archive's readers (tools/backup/archive/reader.h), and is confined
- * to its directory. It has neither the archive's key nor its credentials: a reader fills its cache.
+ * The node has the user of the archive's downloaders (tools/backup/archive/downloader.h), and is
+ * confined to its directory. It has neither the archive's key nor its credentials: a downloader
+ * fills its cache.
  *
  * Failure mode: this process gets SIGKILL. Then the kernel kills the node. The node has its own
  * session, so that Ctrl-C reaches only the command. */
@@ -14,7 +15,7 @@
 #include "node/os/no_network.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/pull.h"
-#include "tools/backup/archive/reader.h"
+#include "tools/backup/archive/downloader.h"
 #include "tools/common/client/holdfastd.h"
 #include "tools/common/client/input.h"
 #include "tools/common/client/parent.h"
@@ -146,9 +147,10 @@ static _Noreturn void become_node(const struct temporary_node *t, pid_t parent)
     _exit(EXIT_FAILURE);
 }
 
-/* Runs in a child, and starts the reader again whenever it ends, as an ordinary node would. */
-static _Noreturn void supervise_reader(const struct temporary_node *t, struct archive_access access,
-                                       const char *cluster, pid_t parent)
+/* Runs in a child, and starts the downloader again whenever it ends, as an ordinary node would. */
+static _Noreturn void supervise_downloader(const struct temporary_node *t,
+                                           struct archive_access access, const char *cluster,
+                                           pid_t parent)
 {
     pid_t supervisor = getpid();
     end_with_parent(parent, SIGKILL);
@@ -160,7 +162,7 @@ static _Noreturn void supervise_reader(const struct temporary_node *t, struct ar
         if (!pid) {
             struct archive *archive;
             struct errmsg em;
-            if (!reader_become(&access, cluster, t->dir.path, supervisor, &archive, &em)) {
+            if (!downloader_become(&access, cluster, t->dir.path, supervisor, &archive, &em)) {
                 (void)archive_pull(&access, cluster, archive, ".", CACHE_BYTES, &em);
             }
             report_warn("%s", em.text);
@@ -176,7 +178,7 @@ bool temporary_node_fill_cache(struct run *r, struct temporary_node *t,
 {
     pid_t parent = getpid(), pid = fork();
     if (!pid) {
-        supervise_reader(t, *access, cluster, parent);
+        supervise_downloader(t, *access, cluster, parent);
     }
     t->cache_filler = pid < 0 ? 0 : pid;
     return pid > 0 ||

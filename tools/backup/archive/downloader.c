@@ -1,12 +1,12 @@
-/* reader.c: starts readers, and carries the requests of a command to its reader.
+/* downloader.c: starts downloaders, and carries the requests of a command to its downloader.
  *
  * A message is its length, followed by its fields. A request names an object or a folder. An answer
  * has an error code and its text, and then the record and the content of the object, or the keys
  * and sizes in the folder. The command checks an answer like any other untrusted input.
  *
- * Failure modes: the reader is killed, or a request is canceled. All later requests then fail with
- * E_IO, which never counts as damage. */
-#include "tools/backup/archive/reader.h"
+ * Failure modes: the downloader is killed, or a request is canceled. All later requests then fail
+ * with E_IO, which never counts as damage. */
+#include "tools/backup/archive/downloader.h"
 
 #include "node/os/confine.h"
 #include "node/os/owner.h"
@@ -30,15 +30,15 @@
 enum { READ_OBJECT, LIST_FOLDER, LIST_DEEP };
 enum { MESSAGE_MAX = OBJECT_MAX, CA_FILE_MAX = 16 << 20, TICK_MS = 250 };
 
-struct reader {
+struct downloader {
     pid_t pid;
-    int socket; /* -1: the reader is of no use any more */
+    int socket; /* -1: the downloader is of no use any more */
 };
 
-/* ---- becoming a reader ---- */
+/* ---- becoming a downloader ---- */
 
 /* libcurl needs a path that it can open for each connection. */
-static int reader_copy_ca_file(struct archive_access *access, struct errmsg *em)
+static int downloader_copy_ca_file(struct archive_access *access, struct errmsg *em)
 {
     LOCAL_BUF(text, CA_FILE_MAX);
     if (!access->ca_file || !access->ca_file[0] || strncmp(access->url, "s3:", 3) != 0) {
@@ -56,7 +56,7 @@ static int reader_copy_ca_file(struct archive_access *access, struct errmsg *em)
 }
 
 /* owner_become clears the environment, but libcurl and OpenSSL need these variables. */
-static int reader_drop_privileges(const char *dir, struct errmsg *em)
+static int downloader_drop_privileges(const char *dir, struct errmsg *em)
 {
     static const char *const names[] = {
         "SSL_CERT_FILE", "SSL_CERT_DIR", "OPENSSL_CONF", "http_proxy", "https_proxy",
@@ -66,7 +66,7 @@ static int reader_drop_privileges(const char *dir, struct errmsg *em)
         values[i] = mem_str(getenv(names[i]));
     }
     int rv = dir && chdir(dir) ? err_errno(em, errno, "cannot enter %s", dir) : 0;
-    rv = rv ? rv : owner_become(owner_of_readers(), em);
+    rv = rv ? rv : owner_become(owner_of_downloaders(), em);
     struct confinement c = {.writable = {dir ? "." : NULL},
                             .readable = {values[0], values[1], values[2]}};
     rv = rv ? rv : confine(&c, em);
@@ -79,8 +79,8 @@ static int reader_drop_privileges(const char *dir, struct errmsg *em)
     return rv;
 }
 
-int reader_become(struct archive_access *access, const char *cluster, const char *dir, pid_t parent,
-                  struct archive **out, struct errmsg *em)
+int downloader_become(struct archive_access *access, const char *cluster, const char *dir,
+                      pid_t parent, struct archive **out, struct errmsg *em)
 {
     struct archive *with_key = NULL; /* stays open as long as the process lives */
     sigset_t all;
@@ -90,8 +90,8 @@ int reader_become(struct archive_access *access, const char *cluster, const char
     end_with_parent(parent, SIGKILL);
     int rv = archive_prepare(access, cluster, &with_key, em);
     rv = rv ? rv : opener_start(access, em);
-    rv = rv ? rv : reader_copy_ca_file(access, em);
-    rv = rv ? rv : reader_drop_privileges(dir, em);
+    rv = rv ? rv : downloader_copy_ca_file(access, em);
+    rv = rv ? rv : downloader_drop_privileges(dir, em);
     end_with_parent(parent, SIGKILL); /* a change of user has cleared it */
     rv = rv ? rv : archive_open_beside(with_key, access, out, em);
     return rv ? rv : archive_find_cluster(*out, em);
@@ -147,23 +147,23 @@ static int message_receive(struct remote *r, int socket, struct buf *body)
     return rv ? rv : message_read(r, socket, cur_u32(&c), body);
 }
 
-/* ---- the reader's side ---- */
+/* ---- the downloader's side ---- */
 
-static void reader_put_key(void *list, const char *key, uint64_t size)
+static void downloader_put_key(void *list, const char *key, uint64_t size)
 {
     buf_str_nul(list, key);
     buf_u64(list, size);
 }
 
-static int reader_carry_out(struct archive *a, struct cur *request, struct buf *record,
-                            struct buf *content, struct errmsg *em)
+static int downloader_carry_out(struct archive *a, struct cur *request, struct buf *record,
+                                struct buf *content, struct errmsg *em)
 {
     size_t n;
     uint8_t kind = cur_u8(request);
     struct object_request q = {
         .key = cur_str_nul(request, &n), .content = content, .record = record};
     if (kind != READ_OBJECT) {
-        return remote_list(a->remote, q.key, kind == LIST_DEEP, reader_put_key, content, em);
+        return remote_list(a->remote, q.key, kind == LIST_DEEP, downloader_put_key, content, em);
     }
     q.size = cur_u64(request);
     q.first = cur_u32(request);
@@ -173,20 +173,21 @@ static int reader_carry_out(struct archive *a, struct cur *request, struct buf *
     return archive_read_object(a, q, em);
 }
 
-/* A failure to become a reader is the answer to every request. */
-static _Noreturn void reader_serve(struct archive_access access, int socket, pid_t parent)
+/* A failure to become a downloader is the answer to every request. */
+static _Noreturn void downloader_serve(struct archive_access access, int socket, pid_t parent)
 {
     struct archive *a = NULL;
     struct errmsg em = {""};
     LOCAL_BUF(message, MESSAGE_MAX);
     (void)dup2(socket, STDIN_FILENO);
     closefrom(STDERR_FILENO + 1);
-    int failure = reader_become(&access, "unused", NULL, parent, &a, &em); /* keys are complete */
+    int failure = downloader_become(&access, "unused", NULL, parent, &a,
+                                    &em); /* keys are complete */
     while (!message_receive(NULL, STDIN_FILENO, &message)) {
         LOCAL_BUF(record, MESSAGE_MAX);
         LOCAL_BUF(content, MESSAGE_MAX);
         struct cur request = cur_of(message.data, message.len);
-        int rv = failure ? failure : reader_carry_out(a, &request, &record, &content, &em);
+        int rv = failure ? failure : downloader_carry_out(a, &request, &record, &content, &em);
         if (!rv && (content.err || record.len + content.len > MESSAGE_MAX - ERRMSG_MAX)) {
             rv = err_set(&em, E_TOOBIG, "an object or a listing of the archive is too large");
         }
@@ -205,24 +206,24 @@ static _Noreturn void reader_serve(struct archive_access access, int socket, pid
 
 /* ---- the command's side ---- */
 
-static int reader_fail(struct remote *r, int rv, struct errmsg *em)
+static int downloader_fail(struct remote *r, int rv, struct errmsg *em)
 {
-    if (r->reader->socket >= 0) {
-        close(r->reader->socket);
-        r->reader->socket = -1;
+    if (r->downloader->socket >= 0) {
+        close(r->downloader->socket);
+        r->downloader->socket = -1;
     }
     return err_set(em, rv, "cannot read %s: %s", r->url,
                    rv == E_CANCELED ? "canceled" : "the process that reads it has failed");
 }
 
 /* Sends the request in `message`, and replaces it by the answer. */
-static int reader_ask(struct remote *r, struct buf *message, struct span *record,
-                      struct cur *content, struct errmsg *em)
+static int downloader_ask(struct remote *r, struct buf *message, struct span *record,
+                          struct cur *content, struct errmsg *em)
 {
-    int socket = r->reader->socket;
+    int socket = r->downloader->socket;
     int rv = message_send(socket, message) ? message_receive(r, socket, message) : E_IO;
     if (rv) {
-        return reader_fail(r, rv, em);
+        return downloader_fail(r, rv, em);
     }
     size_t n;
     *content = cur_of(message->data, message->len);
@@ -230,10 +231,10 @@ static int reader_ask(struct remote *r, struct buf *message, struct span *record
     const char *text = cur_str_nul(content, &n);
     record->len = rv ? 0 : cur_u32(content);
     record->data = cur_bytes(content, record->len);
-    return !cur_ok(content) ? reader_fail(r, E_IO, em) : rv ? err_set(em, rv, "%s", text) : 0;
+    return !cur_ok(content) ? downloader_fail(r, E_IO, em) : rv ? err_set(em, rv, "%s", text) : 0;
 }
 
-int reader_read_object(struct remote *r, struct object_request q, struct errmsg *em)
+int downloader_read_object(struct remote *r, struct object_request q, struct errmsg *em)
 {
     LOCAL_BUF(message, MESSAGE_MAX);
     struct span record;
@@ -247,7 +248,7 @@ int reader_read_object(struct remote *r, struct object_request q, struct errmsg 
         buf_u32(&message,
                 b->max - b->len < MESSAGE_MAX ? (uint32_t)(b->max - b->len) : MESSAGE_MAX);
     }
-    int rv = reader_ask(r, &message, &record, &content, em);
+    int rv = downloader_ask(r, &message, &record, &content, em);
     if (rv) {
         return rv;
     }
@@ -255,11 +256,11 @@ int reader_read_object(struct remote *r, struct object_request q, struct errmsg 
     buf_bytes(q.record, record.data, record.len);
     buf_bytes(q.content, cur_bytes(&content, n), n);
     return q.content->err || q.record->err || (q.size && !q.end && n != q.size)
-               ? reader_fail(r, E_IO, em)
+               ? downloader_fail(r, E_IO, em)
                : 0;
 }
 
-int reader_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em)
+int downloader_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em)
 {
     LOCAL_BUF(message, MESSAGE_MAX);
     size_t folder_length = strlen(listing->folder), n;
@@ -267,53 +268,54 @@ int reader_list(struct remote *r, const struct remote_listing *listing, struct e
     struct cur keys;
     buf_u8(&message, listing->deep ? LIST_DEEP : LIST_FOLDER);
     buf_str_nul(&message, listing->folder);
-    int rv = reader_ask(r, &message, &record, &keys, em);
+    int rv = downloader_ask(r, &message, &record, &keys, em);
     while (!rv && cur_left(&keys)) {
         const char *key = cur_str_nul(&keys, &n);
         uint64_t size = cur_u64(&keys);
         if (!cur_ok(&keys) || n <= folder_length || key[strspn(key, KEY_CHARACTERS)] ||
             strncmp(key, listing->folder, folder_length) != 0) {
-            return reader_fail(r, E_IO, em);
+            return downloader_fail(r, E_IO, em);
         }
         listing->each(listing->arg, key, size);
     }
     return rv;
 }
 
-static int reader_start(struct remote *r, const struct archive_access *access, struct errmsg *em)
+static int downloader_start(struct remote *r, const struct archive_access *access,
+                            struct errmsg *em)
 {
     int ends[2];
     pid_t parent = getpid();
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) {
         return err_errno(em, errno, "cannot create a socket");
     }
-    r->reader = MEM_NEW(struct reader, .pid = fork(), .socket = ends[0]);
-    if (!r->reader->pid) {
-        reader_serve(*access, ends[1], parent);
+    r->downloader = MEM_NEW(struct downloader, .pid = fork(), .socket = ends[0]);
+    if (!r->downloader->pid) {
+        downloader_serve(*access, ends[1], parent);
     }
-    int rv = r->reader->pid < 0 ? err_errno(em, errno, "cannot start a process") : 0;
+    int rv = r->downloader->pid < 0 ? err_errno(em, errno, "cannot start a process") : 0;
     close(ends[1]);
     return rv;
 }
 
-void reader_stop(struct reader *reader)
+void downloader_stop(struct downloader *downloader)
 {
-    if (reader && reader->pid > 0) {
-        (void)kill(reader->pid, SIGKILL);
-        while (waitpid(reader->pid, NULL, 0) < 0 && errno == EINTR) {
+    if (downloader && downloader->pid > 0) {
+        (void)kill(downloader->pid, SIGKILL);
+        while (waitpid(downloader->pid, NULL, 0) < 0 && errno == EINTR) {
         }
     }
-    if (reader && reader->socket >= 0) {
-        close(reader->socket);
+    if (downloader && downloader->socket >= 0) {
+        close(downloader->socket);
     }
-    mem_free(reader);
+    mem_free(downloader);
 }
 
-int reader_open(const struct archive_access *access, const char *cluster, struct archive **out,
-                struct errmsg *em)
+int downloader_open(const struct archive_access *access, const char *cluster, struct archive **out,
+                    struct errmsg *em)
 {
     int rv = archive_prepare(access, cluster, out, em);
-    rv = rv ? rv : reader_start((*out)->remote, access, em);
+    rv = rv ? rv : downloader_start((*out)->remote, access, em);
     rv = rv ? rv : archive_find_cluster(*out, em);
     if (rv) {
         archive_close(*out);
