@@ -242,8 +242,8 @@ struct cluster_handler {
 int cluster_open(const struct cluster_options *options, const struct cluster_handler *handler,
                  void *owner, struct cluster **cluster, struct errmsg *em);
 
-/* Ends everything in order, frees the cluster, then calls closed(arg). All readers and subscribers
- * of the store must have been closed before this call. */
+/* Ends everything in order, frees the cluster, then calls closed(arg). All iterators and
+ * subscribers of the store must have been closed before this call. */
 void cluster_close(struct cluster *cluster, void (*closed)(void *arg), void *arg);
 
 bool cluster_leading(const struct cluster *cluster);

@@ -1,4 +1,4 @@
-/* cache.c: manages DATA/cache, from which readers get files that are only in the archive. */
+/* cache.c: manages DATA/cache, from which iterators get files that are only in the archive. */
 #include "storage/cache.h"
 
 #include "protocol/base/mem.h"

@@ -1,6 +1,7 @@
-/* cache.h: the directory DATA/cache, through which readers get files that are only in the archive.
- * Readers (cache_file.h) ask for blocks there, and the process `holdfast archive pull` downloads
- * them. The two share nothing but this directory, so a reader never waits for the network.
+/* cache.h: the directory DATA/cache, through which iterators get files that are only in the
+ * archive. Iterators (cache_file.h) ask for blocks there, and the process `holdfast archive pull`
+ * downloads them. The two share nothing but this directory, so an iterator never waits for the
+ * network.
  *
  *     ERA.NAME.N                 block N of a binlog file, or with CACHE_INDEX its index;
  *                                then the CRC32C of those bytes, little endian
@@ -26,9 +27,9 @@ enum {
 };
 
 enum cache_use {
-    CACHE_LOOKUP,  /* a reader waits, and looks for its starting point */
-    CACHE_READING, /* a reader waits, and reads on */
-    CACHE_AHEAD    /* a reader will come to it soon */
+    CACHE_LOOKUP,  /* an iterator waits, and looks for its starting point */
+    CACHE_READING, /* an iterator waits, and reads on */
+    CACHE_AHEAD    /* an iterator will come to it soon */
 };
 
 struct cache_request {

@@ -1,12 +1,12 @@
 /* cache_file.c: reads an archived binlog file through the cache, like an ordinary file.
  *
  * Happy path: the block of a read is in the cache. Its checksum is compared once, and it stays open
- * while the reader is in it. A reader that goes from block to block prefetches the next ones,
+ * while the iterator is in it. An iterator that goes from block to block prefetches the next ones,
  * including those of the following files. One that only looks for its starting point gets single
  * blocks.
  *
  * Failure modes: a block with a wrong checksum, such as after a power cut, is removed and
- * downloaded again. A file that expires in the archive meanwhile is READER_PURGED. */
+ * downloaded again. A file that expires in the archive meanwhile is ITERATOR_PURGED. */
 #include "storage/cache_file.h"
 
 #include "protocol/base/check.h"
@@ -14,17 +14,17 @@
 #include "protocol/base/mem.h"
 #include "storage/cache.h"
 #include "storage/impl.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 enum {
-    STREAK_READING = 2,     /* a reader that has gone on to this many blocks reads on */
-    AHEAD_BYTES = 24 << 20, /* the most that a reader asks for in advance */
+    STREAK_READING = 2,     /* an iterator that has gone on to this many blocks reads on */
+    AHEAD_BYTES = 24 << 20, /* the most that an iterator asks for in advance */
     AHEAD_REQUESTS = 16,    /* the same, as a number of requests */
     CHECK_PART = 64 << 10,  /* bytes to read at once for a checksum */
-    POLL_MIN_US = 2000,     /* time until a waiting reader looks again; it grows by half */
+    POLL_MIN_US = 2000,     /* time until a waiting iterator looks again; it grows by half */
     POLL_MAX_US = 200000
 };
 
@@ -126,7 +126,7 @@ static void poll_soon(struct store_sub *sub)
     }
 }
 
-/* The block at `path` is not in the cache. Returns the error for the reader. */
+/* The block at `path` is not in the cache. Returns the error for the iterator. */
 static int ask_for_block(struct cache_file *f, const char *path, uint32_t block, enum cache_use use,
                          struct errmsg *em)
 {
@@ -136,18 +136,18 @@ static int ask_for_block(struct cache_file *f, const char *path, uint32_t block,
     (void)store_sub_visible_end(f->sub, &end, &offset); /* takes the newest file set */
     const struct fileset *fileset = f->sub->fileset;
     if (fileset_place(fileset, f->file->ordinal) != FILE_ARCHIVED) {
-        return err_set(em, READER_PURGED, "%s is no longer in the archive", f->file->name);
+        return err_set(em, ITERATOR_PURGED, "%s is no longer in the archive", f->file->name);
     }
     poll_soon(f->sub);
     LOCAL_STR(error_path) = mem_printf("%s" CACHE_ERROR_SUFFIX, path);
     LOCAL_BUF(error, 2 * ERRMSG_MAX);
     if (!env_read_file(f->sub->env, error_path, &error, NULL)) {
-        return err_set(em, READER_UNAVAILABLE, "cannot read %" PRIu64 "/%s from the archive: %s",
+        return err_set(em, ITERATOR_UNAVAILABLE, "cannot read %" PRIu64 "/%s from the archive: %s",
                        f->file->era, f->file->name, buf_cstr(&error));
     }
     filelist_get(fileset->files, (size_t)(f->file->ordinal - fileset->first), &file);
     put_request(f, &file, block, use);
-    return err_set(em, READER_WAITS, "%" PRIu64 "/%s is still being downloaded from the archive",
+    return err_set(em, ITERATOR_WAITS, "%" PRIu64 "/%s is still being downloaded from the archive",
                    f->file->era, f->file->name);
 }
 

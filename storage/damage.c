@@ -1,10 +1,11 @@
 /* damage.c: remembers which binlog files of this node do not hold what was written.
  *
- * Damage is found by a reader on its worker, while an index is built, at startup, by the scrubber,
- * or by CHECK BINARY LOGS. Each of them reports it to the loop. The loop logs the first report for
- * a file and keeps it, for the status and for the other members. The intact part before the damage
- * is still served. The report is dropped when the file is found to be intact or is purged. A reader
- * may still have a purged file open and find damage in it; such a report is ignored.
+ * Damage is found by an iterator on its worker, while an index is built, at startup, by the
+ * scrubber, or by CHECK BINARY LOGS. Each of them reports it to the loop. The loop logs the first
+ * report for a file and keeps it, for the status and for the other members. The intact part before
+ * the damage is still served. The report is dropped when the file is found to be intact or is
+ * purged. An iterator may still have a purged file open and find damage in it; such a report is
+ * ignored.
  *
  * Failure modes: reports for more than DAMAGES_MAX files are logged but not kept. */
 #include "protocol/base/check.h"

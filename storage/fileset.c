@@ -1,4 +1,4 @@
-/* fileset.c: the list of binlog files, and how it reaches the readers' threads without a lock.
+/* fileset.c: the list of binlog files, and how it reaches the iterators' threads without a lock.
  *
  * Happy path: the storage thread makes a new file set. It puts a reference to it into the field
  * `mail` of each subscriber with an atomic exchange, and releases an older file set that the
@@ -97,9 +97,9 @@ static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
     return 0;
 }
 
-/* The newest file of `old` keeps its ordinal (the running number by which readers know a file), so
- * that its readers go on with the file after it. If the new list does not have that newest file,
- * the ordinals get a gap, so that its readers find no file after it. */
+/* The newest file of `old` keeps its ordinal (the running number by which iterators know a file),
+ * so that its iterators go on with the file after it. If the new list does not have that newest
+ * file, the ordinals get a gap, so that its iterators find no file after it. */
 int fileset_load(const char *binlog_dir, const struct fileset *old, const struct filelist *files,
                  struct fileset **out, struct errmsg *em)
 {

@@ -11,7 +11,7 @@
  * The storage thread first writes the bytes, then sends a new file set to all subscribers (struct
  * store_sub), then moves the watermark. So a subscriber that sees a watermark finds its file in the
  * newest file set that it got. Before purged files are unlinked, each subscriber gets the file set
- * without them. A reader that cannot open a file checks its newest file set to learn whether the
+ * without them. An iterator that cannot open a file checks its newest file set to learn whether the
  * file was purged or lost.
  *
  * A struct store_sub is in its owner's memory and belongs to one env (a serving worker, or the
@@ -117,18 +117,19 @@ struct store_sub {
     atomic_bool resting;
     bool leaving;
     struct env_msg join_msg, wake_msg, leave_msg, left_msg;
-    /* the parts of files that the subscriber's readers have read last; see storage/reader_run.c */
+    /* the parts of files that the subscriber's iterators have read last; see storage/iterator_run.c
+     */
     struct part *parts[SUB_PARTS];
     size_t next_part;
-    /* for readers that wait for the archive; see storage/cache_file.c */
+    /* for iterators that wait for the archive; see storage/cache_file.c */
     struct env_timer poll;
     bool polls;
     uint32_t poll_us;
 };
 
 /* Subscribes on `env`. changed() is called when the first file set has arrived. Later it is called
- * when there is more to read, when an index was made again or could not be made, and soon after a
- * reader had to wait for the archive. Several such changes may cause only one call. */
+ * when there is more to read, when an index was made again or could not be made, and soon after an
+ * iterator had to wait for the archive. Several such changes may cause only one call. */
 void store_subscribe(struct store *store, struct store_sub *sub, struct env *env,
                      void (*changed)(struct store_sub *sub));
 
@@ -136,12 +137,12 @@ void store_subscribe(struct store *store, struct store_sub *sub, struct env *env
  * setting it to false, the subscriber must check for news itself. */
 void store_sub_pause(struct store_sub *sub, bool rest);
 
-/* Frees the parts of files that are kept in memory for the subscriber's readers. Call it from time
- * to time, because nothing else frees those that no reader needs any more. */
+/* Frees the parts of files that are kept in memory for the subscriber's iterators. Call it from
+ * time to time, because nothing else frees those that no iterator needs any more. */
 void store_sub_forget_parts(struct store_sub *sub);
 
 /* Ends the subscription. changed() is not called any more. left(sub) is called when the store has
- * forgotten the subscriber; only then may its memory be freed. Close all readers of the
+ * forgotten the subscriber; only then may its memory be freed. Close all iterators of the
  * subscription before. */
 void store_unsubscribe(struct store_sub *sub, void (*left)(struct store_sub *sub));
 

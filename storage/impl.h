@@ -11,9 +11,9 @@
  *     trash.c                      deletes large files on a thread of its own
  *     writer.c                     writes the newest file
  *     writer_index.c, rebuild.c    write the indexes
- *     fileset.c, damage.c          tell readers and the loop about the files and their damage
+ *     fileset.c, damage.c          tell iterators and the loop about the files and their damage
  *
- * The readers are above rebuild.c; see storage/reader_impl.h. */
+ * The iterators are above rebuild.c; see storage/iterator_impl.h. */
 #ifndef HOLDFAST_STORAGE_IMPL_H
 #define HOLDFAST_STORAGE_IMPL_H
 
@@ -97,7 +97,7 @@ struct writer_index {
 };
 
 /* A request to make the index of a sealed file again. (A sealed file is complete: a newer one
- * exists.) A reader creates the request; the storage thread does the work between its jobs. */
+ * exists.) An iterator creates the request; the storage thread does the work between its jobs. */
 struct rebuild {
     struct env_msg msg;
     struct store *store;
@@ -183,7 +183,7 @@ struct store {
     /* Number of jobs that are posted and not started. While it is not 0, the write buffer
      * (writer.run) need not be flushed, because a later job will do that. */
     _Atomic uint64_t queued;
-    /* How far readers may read: a file's running number (ordinal) and an offset in that file,
+    /* How far iterators may read: a file's running number (ordinal) and an offset in that file,
      * packed by watermark_of. 0: nothing. */
     _Atomic uint64_t watermark;
     /* running numbers (ordinals) of files whose index cannot be made; see storage/rebuild.c */
@@ -225,7 +225,7 @@ void writer_checkpoint(struct writer *w, uint64_t index);
 /* Takes over the sizes and numbers of this checkpoint, which was just read or written. The files
  * are in the state that it describes. */
 void writer_continue(struct writer *w, const struct checkpoint *cp);
-/* Moves the watermark to the last transaction end, so that readers may read up to there. */
+/* Moves the watermark to the last transaction end, so that iterators may read up to there. */
 void writer_publish(struct writer *w);
 /* Sends the job back to the loop, with the jobs that are chained to it. */
 void writer_finish_jobs(struct writer *w, struct store_job *job);
@@ -233,7 +233,7 @@ void writer_finish_jobs(struct writer *w, struct store_job *job);
 /* ---- purge.c ---- */
 
 void writer_purge(struct writer *w, const struct store_job *job);
-/* Gives the readers the writer's new file set, and begins to unlink the files that are only in
+/* Gives the iterators the writer's new file set, and begins to unlink the files that are only in
  * `old`. Takes over the reference `old`. The list file of `old` has the number w->list - 1. */
 void purge_begin(struct writer *w, struct fileset *old);
 void purge_finish(struct writer *w); /* completes a purge in progress at once */
@@ -348,7 +348,7 @@ struct fileset_file *fileset_file_new(const char *binlog_dir, uint64_t era, cons
 struct fileset_file *fileset_file_ref(struct fileset_file *file);
 void fileset_file_unref(struct fileset_file *file);
 /* Makes an empty file set, for after a reset. It leaves a gap in the running numbers (ordinals) of
- * the files, so that a reader of the last old file does not continue with the first new one. */
+ * the files, so that an iterator of the last old file does not continue with the first new one. */
 struct fileset *fileset_after_reset(const struct fileset *old);
 /* Makes the file set for after a purge; see filelist_purge. */
 int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kept,
@@ -358,8 +358,8 @@ int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kep
 struct fileset *fileset_extend(const struct fileset *old, uint64_t size, uint32_t sum,
                                struct fileset_file *file);
 
-/* A part of a binlog file that was read and checked for all readers of a subscription; see
- * storage/reader_run.c. */
+/* A part of a binlog file that was read and checked for all iterators of a subscription; see
+ * storage/iterator_run.c. */
 struct part {
     uint64_t ordinal, start;
     unsigned generation;

@@ -1,4 +1,4 @@
-/* index.c: reads an index: all records in order, or the last place that a reader can start from.
+/* index.c: reads an index: all records in order, or the last place that an iterator can start from.
  *
  * Happy path: the walk checks the header, then the CRC and the fields of each record. A search by
  * GTIDs first tests whole groups. Only in the first group with something that the replica is

@@ -1,6 +1,6 @@
 /* index.h: the index of a binlog file. About every 64 KiB it has an entry: a place where a
  * transaction ends, and the GTIDs since the entry before. It also has a hash of each MiB of the
- * file. A reader uses the index to find its starting point without reading the whole file.
+ * file. An iterator uses the index to find its starting point without reading the whole file.
  *
  * The index is the file index/ERA/NAME.idx and is only appended to. Little endian; the number after
  * a colon is the size in bytes:
@@ -37,7 +37,7 @@
  * index that is rebuilt is identical, byte for byte. A HASH is before the first ENTRY whose place
  * is at or after the end of the hashed block.
  *
- * Readers do not trust an index. They check its checksums, its name and era, the tail of a place,
+ * Iterators do not trust an index. They check its checksums, its name and era, the tail of a place,
  * and the event that they find there. An index that fails a check is rebuilt from its file
  * (storage/rebuild.c).
  *

@@ -2,10 +2,10 @@
  * there is no such thread yet, it runs on the loop.
  *
  * Happy path: a new list without these files is written beside the old one, and a checkpoint that
- * names the new list. Then the text file with the names (.index) is replaced, and readers get a
+ * names the new list. Then the text file with the names (.index) is replaced, and iterators get a
  * file set without the files. Last, the files are unlinked with their indexes, a few at a time
  * between other jobs. If all files of an era are purged, the text file with their names is unlinked
- * too. A reader that has a purged file open can read it to its end.
+ * too. An iterator that has a purged file open can read it to its end.
  *
  * Failure modes: every failed call terminates the process. The list from before the purge says what
  * to unlink, and is unlinked last. So the next start continues the purge. Files that are gone

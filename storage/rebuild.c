@@ -1,15 +1,15 @@
 /* rebuild.c: rebuilds the index of a sealed (complete) file, in steps between the jobs of the
  * storage thread.
  *
- * Happy path: a reader finds that the index of a sealed file is missing, torn or wrong, and asks
+ * Happy path: an iterator finds that the index of a sealed file is missing, torn or wrong, and asks
  * for a new one. The storage thread reads the file, REBUILD_STEP bytes at a time so that no job
  * waits long. It checks every event, and the checksum of the whole file if the cluster knows it.
- * Then it replaces the index (a temporary file, renamed) and wakes all subscribers, and the reader
- * tries again. Only one file is processed at a time.
+ * Then it replaces the index (a temporary file, renamed) and wakes all subscribers, and the
+ * iterator tries again. Only one file is processed at a time.
  *
  * Failure modes: a file with damaged events or a wrong checksum gets no index. This is logged, and
- * remembered for the last DAMAGED_MAX files. Readers then search the file itself, and read up to
- * the damage. If the new index cannot be written, readers search the file too, and no data is
+ * remembered for the last DAMAGED_MAX files. Iterators then search the file itself, and read up to
+ * the damage. If the new index cannot be written, iterators search the file too, and no data is
  * lost. */
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -150,7 +150,7 @@ static void rebuild_enqueue(struct env_msg *msg)
     if (known || rebuild_is_queued(w, job->file->ordinal)) {
         rebuild_free(job);
         if (known) {
-            /* The reader may have missed the wake-up that followed the failed attempt. */
+            /* The iterator may have missed the wake-up that followed the failed attempt. */
             fileset_wake(w);
         }
         return;

@@ -7,7 +7,7 @@
  * checkpoint.
  *
  * Sealed files are not touched, and directories are not read (unless the end of the list is
- * damaged). So the number of system calls does not depend on the number of files. Readers check
+ * damaged). So the number of system calls does not depend on the number of files. Iterators check
  * whether sealed files are complete.
  *
  * Failure modes: the newest file that the checkpoint names is missing or too short; the list is

@@ -8,7 +8,7 @@
  * Failure modes: invalid data is E_CORRUPT with path and offset. A file that ends inside an event,
  * or inside a transaction (`to` is a transaction end), is E_CORRUPT too. */
 #include "storage/scan.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
@@ -76,7 +76,7 @@ int scan_window_load(struct scan_window *window, struct env_file *file, uint64_t
                 : err_set(em, w->err, "cannot allocate %zu bytes", want);
     /* A file in the archive may have only the first of these bytes yet. They stay, so that an event
      * that is larger than the cache can be read too. */
-    w->len += rv && !reader_may_retry(rv) ? 0 : got;
+    w->len += rv && !iterator_may_retry(rv) ? 0 : got;
     rv = w->len < n ? rv : 0;
     if (!rv && w->len < n) {
         rv = err_set(em, E_CORRUPT, "the file ends before %llu", (unsigned long long)end);
@@ -312,7 +312,7 @@ uint64_t scan_events(const struct scan *s)
  * the remaining bytes. If the file grows after that, index_ahead_continue keeps only the records up
  * to the last transaction end, because the file may have been cut there.
  *
- * Failure modes: a file with events that cannot be read has no index. Its readers will find out
+ * Failure modes: a file with events that cannot be read has no index. Its iterators will find out
  * why. */
 struct index_ahead {
     struct env *env;

@@ -1,4 +1,4 @@
-/* search.c: finds the binlog position at which a reader starts, by time or by GTIDs.
+/* search.c: finds the binlog position at which an iterator starts, by time or by GTIDs.
  *
  * By GTIDs: the list of files has the GTIDs before each file, and the index those inside it.
  *
@@ -10,12 +10,12 @@
  * - An era begins with a whole file of its source, which may be much older than the end of the era
  *   before it. So each era is searched separately, and the oldest one with a result counts.
  *
- * Failure modes: a file is purged meanwhile, or cannot be read: the error of the reader. Without a
- * usable index, the result is the beginning of the file. */
+ * Failure modes: a file is purged meanwhile, or cannot be read: the error of the iterator. Without
+ * a usable index, the result is the beginning of the file. */
 #include "storage/search.h"
 
 #include "storage/cache_file.h"
-#include "storage/reader_impl.h"
+#include "storage/iterator_impl.h"
 
 #include <stdio.h>
 
@@ -37,7 +37,7 @@ int search_end(struct store_sub *sub, struct search_place *place, struct errmsg 
     const struct fileset_entry *end;
     uint64_t offset;
     if (!store_sub_visible_end(sub, &end, &offset)) {
-        return err_set(em, READER_NOT_YET, "there are no binlog files yet");
+        return err_set(em, ITERATOR_NOT_YET, "there are no binlog files yet");
     }
     set_place(place, end->file->era, end->file->name, offset);
     return 0;
@@ -71,27 +71,27 @@ uint64_t search_bytes_after(struct store_sub *sub, const struct search_place *pl
     return bytes > place->offset ? bytes - place->offset : 0;
 }
 
-static int open_place(struct store_sub *sub, const struct search_place *place, struct reader **r,
+static int open_place(struct store_sub *sub, const struct search_place *place, struct iterator **r,
                       struct errmsg *em)
 {
-    return reader_open_position(sub, place->era, place->file, place->offset, r, em);
+    return iterator_open_position(sub, place->era, place->file, place->offset, r, em);
 }
 
-/* Sets the place to where the reader would jump, or else to the beginning of its file. */
-static int take_jump(struct reader *r, int rv, struct search_place *place)
+/* Sets the place to where the iterator would jump, or else to the beginning of its file. */
+static int take_jump(struct iterator *r, int rv, struct search_place *place)
 {
     set_place(place, r->file->era, r->file->name,
               r->jump.offset ? r->jump.offset : EVENT_MAGIC_SIZE);
-    reader_close(r);
+    iterator_close(r);
     return rv;
 }
 
 static int find_indexed(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                         struct search_place *place, struct errmsg *em)
 {
-    struct reader *r;
-    int rv = reader_open_position(sub, era, file, EVENT_MAGIC_SIZE, &r, em);
-    return rv ? rv : take_jump(r, reader_find_position(r, position, em), place);
+    struct iterator *r;
+    int rv = iterator_open_position(sub, era, file, EVENT_MAGIC_SIZE, &r, em);
+    return rv ? rv : take_jump(r, iterator_find_position(r, position, em), place);
 }
 
 int search_position(struct store_sub *sub, const char *file, uint64_t position,
@@ -127,7 +127,7 @@ int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct sea
                  struct errmsg *em)
 {
     struct filelist_file file;
-    struct reader *r;
+    struct iterator *r;
     size_t at;
     int rv = search_end(sub, place, em);
     if (rv) {
@@ -141,22 +141,22 @@ int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct sea
     }
     filelist_get(files, rv ? 0 : at, &file);
     if (rv) {
-        return err_set(em, READER_PURGED,
+        return err_set(em, ITERATOR_PURGED,
                        "a transaction that was named is older than the oldest binlog file, %s: it "
                        "was purged, or committed before the cluster began to follow the source",
                        file.name);
     }
     if (file.place == FILE_LOST) {
         return err_set(
-            em, READER_PURGED,
+            em, ITERATOR_PURGED,
             "a transaction that was named is in %s, which was purged before it was archived",
             file.name);
     }
-    rv = reader_open_position(sub, file.era, file.name, EVENT_MAGIC_SIZE, &r, em);
+    rv = iterator_open_position(sub, file.era, file.name, EVENT_MAGIC_SIZE, &r, em);
     if (rv) {
         return rv;
     }
-    rv = reader_search_index(r, UINT64_MAX, gtid_set_flavour(gtids), has_none, (void *)gtids, em);
+    rv = iterator_search_index(r, UINT64_MAX, gtid_set_flavour(gtids), has_none, (void *)gtids, em);
     return take_jump(r, rv, place);
 }
 
@@ -173,16 +173,16 @@ struct time_search {
     uint64_t way; /* bytes that were read */
 };
 
-/* The reader is in a transaction that is longer than a step of the index, so the next entry is the
- * end of that transaction. Moves there, if the index has it. */
-static int jump_to_next_entry(struct time_search *s, struct reader *r)
+/* The iterator is in a transaction that is longer than a step of the index, so the next entry is
+ * the end of that transaction. Moves there, if the index has it. */
+static int jump_to_next_entry(struct time_search *s, struct iterator *r)
 {
     struct index_walk w;
     struct index_record record;
     if (s->index_of != r->file->ordinal) {
         buf_reset(&s->index);
-        if (reader_load_index(r, false, 0, &s->index, s->em) == READER_WAITS) {
-            return READER_WAITS;
+        if (iterator_load_index(r, false, 0, &s->index, s->em) == ITERATOR_WAITS) {
+            return ITERATOR_WAITS;
         }
         s->index_of = r->file->ordinal;
     }
@@ -194,9 +194,9 @@ static int jump_to_next_entry(struct time_search *s, struct reader *r)
             r->jump = (struct index_place){.offset = w.place, .tail = record.tail};
             int rv = index_check_place(r->handle, &r->jump, s->em);
             if (!rv) {
-                reader_jump(r);
+                iterator_jump(r);
             }
-            return reader_may_retry(rv) ? rv : 0;
+            return iterator_may_retry(rv) ? rv : 0;
         }
     }
     return 0;
@@ -204,19 +204,19 @@ static int jump_to_next_entry(struct time_search *s, struct reader *r)
 
 /* Returns 1 with the place and time of the next transaction, and moves past it. 0: the era has no
  * more. */
-static int next_transaction(struct time_search *s, struct reader *r, struct search_place *place,
+static int next_transaction(struct time_search *s, struct iterator *r, struct search_place *place,
                             uint32_t *time)
 {
     bool has_begun = false, has_jumped = false, show;
     while (!has_begun || txn_is_open(&r->txn)) {
-        struct reader_event ev;
+        struct iterator_event ev;
         struct event_gtid g;
-        int rv = reader_find_readable(r, s->em);
+        int rv = iterator_find_readable(r, s->em);
         if (rv != 1) {
-            bool is_at_gap = rv == READER_PURGED && r->file->ordinal >= s->sub->fileset->first;
-            return rv == READER_ERA_END || is_at_gap ? 0 : rv;
+            bool is_at_gap = rv == ITERATOR_PURGED && r->file->ordinal >= s->sub->fileset->first;
+            return rv == ITERATOR_ERA_END || is_at_gap ? 0 : rv;
         }
-        rv = reader_step(r, false, &ev, &show, s->em);
+        rv = iterator_step(r, false, &ev, &show, s->em);
         if (rv) {
             return rv;
         }
@@ -242,7 +242,7 @@ static int next_transaction(struct time_search *s, struct reader *r, struct sear
 static int is_early(struct time_search *s, const struct search_place *place)
 {
     struct search_place sample;
-    struct reader *r;
+    struct iterator *r;
     uint32_t time = 0;
     unsigned n = 0, late = 0;
     int rv = open_place(s->sub, place, &r, s->em);
@@ -251,7 +251,7 @@ static int is_early(struct time_search *s, const struct search_place *place)
         late += time >= s->since || le_u32(r->fde.data) >= s->since;
         n++;
     }
-    reader_close(r);
+    iterator_close(r);
     return rv < 0 ? rv : n > 0 && late <= n / SAMPLES_ODD;
 }
 
@@ -303,7 +303,7 @@ static int find_last_early(struct time_search *s, size_t low, size_t high, uint6
  * counts the transactions that were passed. */
 static int find_first_late(struct time_search *s, struct search_place *place, size_t *early)
 {
-    struct reader *r;
+    struct iterator *r;
     uint32_t time = 0;
     int rv = open_place(s->sub, place, &r, s->em);
     s->way = 0;
@@ -313,7 +313,7 @@ static int find_first_late(struct time_search *s, struct search_place *place, si
             break;
         }
     }
-    reader_close(r);
+    iterator_close(r);
     return rv;
 }
 
@@ -385,7 +385,7 @@ int search_time(struct store_sub *sub, uint32_t since, struct search_place *plac
     if (rv) {
         return rv;
     }
-    /* the readers may switch `sub` to a newer file set */
+    /* the iterators may switch `sub` to a newer file set */
     struct fileset *fileset = fileset_ref(sub->fileset);
     struct time_search s = {
         .sub = sub, .files = fileset->files, .since = since, .em = em, .index.max = INDEX_MAX};

@@ -1,13 +1,13 @@
-/* search.h: finds the place in the binlog at which a reader has to begin, for a time or for some
+/* search.h: finds the place in the binlog at which an iterator has to begin, for a time or for some
  * GTIDs. It reads a few small parts of a few files, however long the log is.
  *
  * The functions belong to the env of the subscriber, and block it. Their errors are those of
- * reader_open_position. Each place is between two transactions. It may be in the part of an era
- * that repeats older transactions; reader_open_once leaves those out. */
+ * iterator_open_position. Each place is between two transactions. It may be in the part of an era
+ * that repeats older transactions; iterator_open_once leaves those out. */
 #ifndef HOLDFAST_STORAGE_SEARCH_H
 #define HOLDFAST_STORAGE_SEARCH_H
 
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 struct search_place {
     uint64_t era;
@@ -21,10 +21,10 @@ struct search_place {
 int search_time(struct store_sub *sub, uint32_t since, struct search_place *place,
                 struct errmsg *em);
 /* A place shortly before the first of these transactions. For MariaDB, each GTID also includes the
- * later GTIDs of its server. READER_PURGED: one of them is older than the oldest file. */
+ * later GTIDs of its server. ITERATOR_PURGED: one of them is older than the oldest file. */
 int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct search_place *place,
                  struct errmsg *em);
-/* A place shortly before this position. `file` is as for reader_open_position. */
+/* A place shortly before this position. `file` is as for iterator_open_position. */
 int search_position(struct store_sub *sub, const char *file, uint64_t position,
                     struct search_place *place, struct errmsg *em);
 int search_end(struct store_sub *sub, struct search_place *place, struct errmsg *em);

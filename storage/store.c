@@ -6,7 +6,7 @@
  * done() runs on the loop when the job comes back.
  *
  * Small writes are held back for up to two milliseconds and posted together. Otherwise the storage
- * thread, and all readers that it wakes, would run once for each write, and take processor time
+ * thread, and all iterators that it wakes, would run once for each write, and take processor time
  * that the next acknowledgement needs. Acknowledgements to the source do not wait for these writes.
  *
  * Failure modes: if store_open finds damaged data, the error says what to do. */
@@ -137,7 +137,7 @@ uint64_t store_rest_after(const struct store *store, uint64_t worked)
 /* ---- a finished job, on the loop ---- */
 
 /* Adjusts how many bytes may wait to be written. A long queue hides a stall of the disk from
- * commits. But if the disk is always too slow, it only keeps readers seconds behind. So the room
+ * commits. But if the disk is always too slow, it only keeps replicas seconds behind. So the room
  * shrinks while writes are late. It shrinks by half of each write, so that commits never stop. */
 static void store_adjust_room(struct store *store, const struct store_job *write)
 {

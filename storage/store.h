@@ -4,7 +4,8 @@
  * The daemon owns the store. store_open, all jobs and store_close are called on the loop. Callbacks
  * run there too, in the order of the calls, and never inside the call that registered them. The
  * work itself is done on a dedicated thread (the env "storage"), so the loop never waits for a
- * disk. Readers do not use jobs: they subscribe (storage/fileset.h) and read (storage/reader.h).
+ * disk. Iterators do not use jobs: they subscribe (storage/fileset.h) and read
+ * (storage/iterator.h).
  *
  * Jobs come in the order in which raft applied the entries. Each job has the raft index of its
  * entry; one index may have several jobs. A job at or below the checkpoint's index was done before
@@ -64,7 +65,7 @@ struct store_options {
     /* min distance in the binlog file between two offsets that the index has */
     uint32_t index_step;
     uint32_t index_block; /* bytes of the file that one hash covers */
-    /* Bytes of a file that a reader may read to find its starting point, if there is no usable
+    /* Bytes of a file that an iterator may read to find its starting point, if there is no usable
      * index. If it would have to read more, it waits for a new index. */
     uint64_t walk_max;
 };
@@ -110,11 +111,12 @@ void store_file(struct store *store, uint64_t index, uint32_t sum, uint64_t era,
                 const struct gtid_set *state_before);
 
 /* Appends bytes to the newest file; `offset` must be its end. `boundary` is the offset of the last
- * transaction end at or below offset + n. It never decreases, and readers see the file up to there.
- * `bytes` must stay valid until done(arg) runs. done may be NULL if the bytes outlive the store.
+ * transaction end at or below offset + n. It never decreases, and iterators see the file up to
+ * there. `bytes` must stay valid until done(arg) runs. done may be NULL if the bytes outlive the
+ * store.
  *
  * `txns`: the transactions that end in these bytes. They go into the index of the file, where
- * readers look up their starting point. Without them (NULL), a reader has to search the file
+ * iterators look up their starting point. Without them (NULL), an iterator has to search the file
  * itself. */
 void store_write(struct store *store, uint64_t index, uint64_t offset, const uint8_t *bytes,
                  size_t n, uint64_t boundary, const struct store_txns *txns,
@@ -125,8 +127,8 @@ void store_write(struct store *store, uint64_t index, uint64_t offset, const uin
 void store_cut(struct store *store, uint64_t index, uint64_t boundary);
 
 /* Removes the files before this one, which must be local, from the disk. `kept` of them stay in the
- * list. A checkpoint with the new list is written first. A reader that has a removed file open can
- * read it to its end. */
+ * list. A checkpoint with the new list is written first. An iterator that has a removed file open
+ * can read it to its end. */
 void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name,
                  struct filelist_kept kept);
 
@@ -138,8 +140,8 @@ void store_install(struct store *store, const struct install *install, void (*do
                    void *arg);
 
 /* store_reset moves all files to binlog/old/<keep>/ERA on this node and forgets their GTIDs. `keep`
- * is a name that store_keep_ok accepts. The next file must have a higher era. A reader of one of
- * the old files can read it to its end. After that it gets READER_PURGED, as soon as a new file
+ * is a name that store_keep_ok accepts. The next file must have a higher era. An iterator of one of
+ * the old files can read it to its end. After that it gets ITERATOR_PURGED, as soon as a new file
  * exists. */
 enum { STORE_KEEP_SIZE = 64 };
 /* Is this a valid name for `keep`? It may have letters and digits, and after the first character

@@ -5,7 +5,7 @@
  * large file into the directory trash/, which another thread empties.
  *
  * Freeing that much at once also stalls the writes to the log. So the thread shortens a file in
- * steps with pauses, unless a reader or another name still leads to it.
+ * steps with pauses, unless an iterator or another name still leads to it.
  *
  * Failure modes: a file that cannot be renamed, for example on a full disk, is unlinked at once.
  * What is left in trash/ after a stop, a crash or an error is deleted after the next start. */

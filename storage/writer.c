@@ -81,7 +81,8 @@ void writer_publish(struct writer *w)
     struct fileset_file *file = writer_newest_file(w);
     uint64_t watermark = file ? watermark_of(file->ordinal, w->boundary) : 0;
     uint64_t before = atomic_exchange(&w->store->watermark, watermark);
-    /* while there are files, the watermark never goes back: readers may have read up to `before` */
+    /* while there are files, the watermark never goes back: iterators may have read up to `before`
+     */
     CHECK(watermark >= before || !file);
     if (watermark != before) {
         fileset_wake(w);
@@ -114,8 +115,8 @@ static void write_behind(struct writer *w)
     w->written_behind = end;
 }
 
-/* The order matters: first the bytes, then their index, then the watermark, then the callbacks. A
- * reader that sees the watermark needs the bytes and the index. */
+/* The order matters: first the bytes, then their index, then the watermark, then the callbacks. An
+ * iterator that sees the watermark needs the bytes and the index. */
 void writer_flush(struct writer *w)
 {
     if (w->run_len > 0) {

@@ -1,9 +1,10 @@
 /* writer_index.c: keeps the index of the newest file, which grows with the file.
  *
  * Happy path: each write gives its bytes and its transaction ends to the index builder. The records
- * that the builder makes are appended to the index after the bytes are written, and before readers
- * can see these bytes. The index is synced together with the file: at a checkpoint, and when the
- * file is sealed. A checkpoint also writes the hashes of whole blocks in an open transaction.
+ * that the builder makes are appended to the index after the bytes are written, and before
+ * iterators can see these bytes. The index is synced together with the file: at a checkpoint, and
+ * when the file is sealed. A checkpoint also writes the hashes of whole blocks in an open
+ * transaction.
  *
  * When the daemon starts, the index is cut to the checkpoint. Then the end of the file, which the
  * index does not cover, is scanned. If none of the index was lost, that is about a step and a block
@@ -11,8 +12,8 @@
  *
  * Failure modes: a failed call on the index terminates the process, as it does for the file itself.
  * If the index is missing or torn, or does not match its file, it is rebuilt at startup. If the
- * events of the file are damaged, the file has no index; this is logged, and readers read up to the
- * damage. The same holds for a file that cannot be read, if the store is repairable. */
+ * events of the file are damaged, the file has no index; this is logged, and iterators read up to
+ * the damage. The same holds for a file that cannot be read, if the store is repairable. */
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"
 #include "storage/impl.h"

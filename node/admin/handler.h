@@ -95,7 +95,7 @@ static inline void sql_wants_current(const struct sql_call *call)
  * handler must return. The statement runs again from its beginning when the loop has sent the value
  * (session->loop_values). */
 const char *sql_ask(struct sql_call *call, const char *name);
-/* For a handler on a worker whose reader has returned `rv`. True: the file is not ready, and the
+/* For a handler on a worker whose iterator has returned `rv`. True: the file is not ready, and the
  * handler must return. The statement runs again in a moment, or has failed after some seconds. */
 bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em);
 

@@ -1,7 +1,7 @@
 /* sql_common.c: what the handlers of several statements need: roles, values that only the loop
  * knows, times, quoted text. */
 #include "node/admin/handler.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -55,7 +55,7 @@ bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em)
     enum { PAUSE_MS = 5, WAIT_S = 8 }; /* less than the timeout of the holdfast command */
     struct sql_statement *s = call->statement;
     uint64_t now = env_now(call->env);
-    if (rv != READER_WAITS) {
+    if (rv != ITERATOR_WAITS) {
         return false;
     }
     s->waits_since = s->waits_since ? s->waits_since : now;

@@ -230,7 +230,7 @@ void sql_show_start(struct sql_call *call)
     if (!sql_expect_end(call) || (files && !sql_ask(call, SQL_CURRENT))) {
         return;
     }
-    int rv = !files   ? READER_NOT_YET
+    int rv = !files   ? ITERATOR_NOT_YET
              : gtids  ? search_gtid_text(files, gtids, &place, &em)
              : file   ? search_position(files, file, position, &place, &em)
              : at_end ? search_end(files, &place, &em)
@@ -238,12 +238,12 @@ void sql_show_start(struct sql_call *call)
     if (sql_waits_for_file(call, rv, &em)) {
         return;
     }
-    if (rv && rv != READER_NOT_YET) {
+    if (rv && rv != ITERATOR_NOT_YET) {
         sql_fail(call,
-                 rv == READER_UNKNOWN_FILE || rv == READER_PURGED ? ERROR_binlog_purged
-                                                                  : ERROR_binlog_unreadable,
+                 rv == ITERATOR_UNKNOWN_FILE || rv == ITERATOR_PURGED ? ERROR_binlog_purged
+                                                                      : ERROR_binlog_unreadable,
                  "%s%s", em.text,
-                 rv == READER_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
+                 rv == ITERATOR_UNKNOWN_FILE ? ": it was purged, or has never been here" : "");
     } else {
         struct table *table = table_for(ANSWER_START);
         if (!rv) {
@@ -259,7 +259,7 @@ void sql_show_start(struct sql_call *call)
 struct event_listing {
     struct sql_call *call;
     struct table *table;
-    struct reader *reader;
+    struct iterator *iterator;
     struct buf info;
     char file[STORE_NAME_SIZE];
     uint64_t skip, count; /* from LIMIT: how many events to leave out, and how many to show */
@@ -274,16 +274,16 @@ struct event_listing {
     size_t bytes;   /* size of the reply so far */
 };
 
-static void put_event(struct event_listing *l, const struct reader_event *ev)
+static void put_event(struct event_listing *l, const struct iterator_event *ev)
 {
     struct event_header h;
     if (event_header_read(ev->bytes, ev->n, &h, NULL)) {
-        return; /* cannot happen: the reader has already read this header */
+        return; /* cannot happen: the iterator has already read this header */
     }
     buf_reset(&l->info);
     const uint8_t *fde;
     size_t n;
-    event_info(reader_format(l->reader, &fde, &n), ev->bytes, ev->n, &l->info);
+    event_info(iterator_format(l->iterator, &fde, &n), ev->bytes, ev->n, &l->info);
     TABLE_ROW(l->table, ev->file, ev->start);
     if (l->with_time) {
         char time[SQL_TIME_SIZE];
@@ -297,17 +297,17 @@ static void put_event(struct event_listing *l, const struct reader_event *ev)
     l->bytes += l->info.len + 64;
 }
 
-/* Returns the next event of the listing as reader_next does. */
-static int next_event(struct event_listing *l, struct reader_event *ev, struct errmsg *em)
+/* Returns the next event of the listing as iterator_next does. */
+static int next_event(struct event_listing *l, struct iterator_event *ev, struct errmsg *em)
 {
-    int rv = reader_next(l->reader, ev, em);
-    while (rv == READER_ERA_END && l->has_since) {
-        struct reader *next;
-        rv = reader_open_next_once(l->reader, &next, em);
+    int rv = iterator_next(l->iterator, ev, em);
+    while (rv == ITERATOR_ERA_END && l->has_since) {
+        struct iterator *next;
+        rv = iterator_open_next_once(l->iterator, &next, em);
         if (!rv) {
-            reader_close(l->reader);
-            l->reader = next;
-            rv = reader_next(l->reader, ev, em);
+            iterator_close(l->iterator);
+            l->iterator = next;
+            rv = iterator_next(l->iterator, ev, em);
         }
     }
     if (rv == 1 && l->has_since) {
@@ -315,13 +315,13 @@ static int next_event(struct event_listing *l, struct reader_event *ev, struct e
         ev->file = ev->era < l->newest_era ? l->name : ev->file;
         return 1;
     }
-    return rv == READER_ERA_END || (rv == 1 && strcmp(ev->file, l->file) != 0) ? 0 : rv;
+    return rv == ITERATOR_ERA_END || (rv == 1 && strcmp(ev->file, l->file) != 0) ? 0 : rv;
 }
 
 /* Returns 0 if the rows can be shown, or else an error. */
 static int list_events(struct event_listing *l, struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     uint64_t seen = 0;
     int rv;
     while (table_rows(l->table) < l->count && (rv = next_event(l, &ev, em)) != 0) {
@@ -350,7 +350,7 @@ static int list_events(struct event_listing *l, struct errmsg *em)
     return 0;
 }
 
-/* Opens the reader at the time of SINCE, or at the position in `file` if that is later. */
+/* Opens the iterator at the time of SINCE, or at the position in `file` if that is later. */
 static int open_since(struct event_listing *l, const char *file, uint64_t position,
                       struct errmsg *em)
 {
@@ -364,7 +364,8 @@ static int open_since(struct event_listing *l, const char *file, uint64_t positi
         named.offset = position;
         place = !rv && search_is_before(files, &place, &named) ? named : place;
     }
-    return rv ? rv : reader_open_once(files, place.era, place.file, place.offset, &l->reader, em);
+    return rv ? rv
+              : iterator_open_once(files, place.era, place.file, place.offset, &l->iterator, em);
 }
 
 /* Without a name, begins at the oldest local file of the newest era. Monitors ask for that all the
@@ -379,7 +380,7 @@ static int open_file(struct event_listing *l, const char *file, uint64_t positio
         filelist_get(sub->fileset->files, filelist_first_local(sub->fileset->files), &oldest);
         file = oldest.era == end.era ? oldest.name : NULL;
     }
-    return reader_open_position(sub, 0, file, position, &l->reader, em);
+    return iterator_open_position(sub, 0, file, position, &l->iterator, em);
 }
 
 static void run_listing(struct event_listing *l, const char *file, uint64_t position)
@@ -389,12 +390,12 @@ static void run_listing(struct event_listing *l, const char *file, uint64_t posi
     uint64_t era, offset;
     int rv = l->has_since ? open_since(l, file, position, &em) : open_file(l, file, position, &em);
     if (!rv) {
-        reader_where(l->reader, &era, &name, &offset);
+        iterator_where(l->iterator, &era, &name, &offset);
         snprintf(l->file, sizeof l->file, "%s", name);
         rv = list_events(l, &em);
     }
-    reader_close(l->reader);
-    if (rv == READER_NOT_YET) {
+    iterator_close(l->iterator);
+    if (rv == ITERATOR_NOT_YET) {
         rv = 0; /* there is no file, so there are no events */
     }
     if (sql_waits_for_file(l->call, rv, &em)) {
@@ -402,7 +403,7 @@ static void run_listing(struct event_listing *l, const char *file, uint64_t posi
     } else if (rv) {
         table_free(l->table);
         sql_error(l->call, 1220, "HY000", "Error when executing command SHOW BINLOG EVENTS: %s",
-                  rv == READER_UNKNOWN_FILE ? "Could not find target log" : em.text);
+                  rv == ITERATOR_UNKNOWN_FILE ? "Could not find target log" : em.text);
     } else {
         reply_rows(l->call->reply, l->table);
     }

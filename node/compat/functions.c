@@ -5,7 +5,7 @@
 #include "protocol/wire/packet.h"
 
 #include "protocol/base/mem.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 
 #include <stdlib.h>
@@ -180,16 +180,16 @@ static void function_binlog_gtid_pos(struct sql_call *call, struct sql_value *va
     uint64_t position = (uint64_t)sql_value_int(&call->args[1]);
     LOCAL_GTIDS(set) = NULL;
     struct errmsg em = {""};
-    int rv = READER_NOT_YET;
+    int rv = ITERATOR_NOT_YET;
     if (call->session->files && sql_is_mariadb(call)) {
-        rv = reader_gtids_at(call->session->files, call->args[0].text, position, &set, &em);
+        rv = iterator_gtids_at(call->session->files, call->args[0].text, position, &set, &em);
     }
     if (sql_waits_for_file(call, rv, &em)) {
         return;
     }
-    if (rv == READER_UNAVAILABLE) { /* NULL would say that there is no such position */
+    if (rv == ITERATOR_UNAVAILABLE) { /* NULL would say that there is no such position */
         sql_error(call, ER_UNKNOWN, "HY000", "%s", em.text);
-    } else if (rv == READER_NOT_YET) {
+    } else if (rv == ITERATOR_NOT_YET) {
         const char *end = sql_ask(call, SQL_LOG_END);
         LOCAL_STR(place) = mem_printf("%s:%llu ", call->args[0].text, (unsigned long long)position);
         if (end && strncmp(end, place, strlen(place)) == 0) {

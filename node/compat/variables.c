@@ -18,7 +18,7 @@
 #include "raft/state/settings.h"
 
 #include "protocol/base/mem.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -81,8 +81,8 @@ static bool read_newest_checksum(const struct sql_call *call, enum event_checksu
 {
     struct store_sub *files = call->session->files;
     const struct fileset_entry *end;
-    struct reader *reader;
-    struct reader_event event;
+    struct iterator *iterator;
+    struct iterator_event event;
     struct errmsg em = {""};
     uint64_t offset;
     const uint8_t *bytes;
@@ -90,15 +90,15 @@ static bool read_newest_checksum(const struct sql_call *call, enum event_checksu
     if (!files || !store_sub_visible_end(files, &end, &offset)) {
         return false;
     }
-    int rv = reader_open_position(files, end->file->era, end->file->name, EVENT_MAGIC_SIZE, &reader,
-                                  &em);
+    int rv = iterator_open_position(files, end->file->era, end->file->name, EVENT_MAGIC_SIZE,
+                                    &iterator, &em);
     if (!rv) {
-        rv = reader_next(reader, &event, &em);
-        const struct event_format *format = rv > 0 ? reader_format(reader, &bytes, &n) : NULL;
+        rv = iterator_next(iterator, &event, &em);
+        const struct event_format *format = rv > 0 ? iterator_format(iterator, &bytes, &n) : NULL;
         if (format) {
             *checksum = format->checksum;
         }
-        reader_close(reader);
+        iterator_close(iterator);
     }
     if (rv < 0 && em.text[0]) {
         env_log(call->env, ENV_WARN, "binlog_checksum: cannot read %s: %s", end->file->path,

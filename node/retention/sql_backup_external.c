@@ -9,7 +9,7 @@
 #include "node/retention/retention_impl.h"
 
 #include "protocol/admin/limits.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -66,7 +66,7 @@ bool sql_find_file_after(const struct state *state, struct gtid_set *gtids,
     struct filelist_walk w;
     struct errmsg em;
     size_t at = 0;
-    int rv = filelist_search(state->files, filelist_count(state->files), reader_has_all_before,
+    int rv = filelist_search(state->files, filelist_count(state->files), iterator_has_all_before,
                              gtids, &at, &em);
     if (rv == E_NOTFOUND || (!rv && at < state_archive_first(state))) {
         return reply_fail(reply, ERROR_backup_too_old,

@@ -15,7 +15,7 @@ static int find_first_file(const struct filelist *files, struct gtid_set *backup
                            struct gtid_set **before, struct errmsg *em)
 {
     struct filelist_file earlier;
-    int rv = filelist_search(files, filelist_count(files), reader_has_all_before, backup, at, em);
+    int rv = filelist_search(files, filelist_count(files), iterator_has_all_before, backup, at, em);
     rv = rv ? rv : filelist_before(files, *at, before, em);
     while (!rv && *at > 0 && *before && gtid_set_subset(backup, *before)) {
         filelist_get(files, *at - 1, &earlier);

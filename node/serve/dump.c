@@ -1,12 +1,12 @@
 /* dump.c: the life cycle of a dump. It reads events and sends them; or it waits: for its replica,
  * for new events, or for the next heartbeat.
  *
- * Happy path: events go from the reader to the wire, until as many bytes wait for the replica as
+ * Happy path: events go from the iterator to the wire, until as many bytes wait for the replica as
  * the dump may queue. When the kernel has taken them, dump_drained continues. A large event is sent
  * in pieces, each as large as space permits. At the watermark the dump waits for dump_changed.
  * While nothing new arrives, heartbeats tell the replica that this node is alive. If the replica
  * asks for a place that does not exist yet, the dump waits in the same way, and dump_changed opens
- * the reader.
+ * the iterator.
  *
  * The queue: a dump may queue `queue_each` bytes (struct serve_limits), but not more than an eighth
  * of what the other dumps leave of `queue_all`. So slow replicas cannot take the memory of the
@@ -78,7 +78,7 @@ static void reached_visible_end(struct dump *d)
 {
     const char *file;
     uint64_t end;
-    if (reader_take_skipped(d->reader, &file, &end)) {
+    if (iterator_take_skipped(d->iterator, &file, &end)) {
         dump_take_skipped(d, file, end);
     }
     dump_until_check(d);
@@ -93,12 +93,12 @@ static void reached_visible_end(struct dump *d)
     }
 }
 
-/* Goes on with the reader of the next era. */
-static void dump_read_from(struct dump *d, struct reader *next)
+/* Goes on with the iterator of the next era. */
+static void dump_read_from(struct dump *d, struct iterator *next)
 {
-    reader_close(d->reader);
-    d->reader = next;
-    reader_cut_large(d->reader, DUMP_EVENT);
+    iterator_close(d->iterator);
+    d->iterator = next;
+    iterator_cut_large(d->iterator, DUMP_EVENT);
     d->announced = false;
 }
 
@@ -109,17 +109,17 @@ static void dump_read_from(struct dump *d, struct reader *next)
  * for all files. If not, an error tells it to use that form. */
 static int copy_next_era(struct dump *d, struct errmsg *em)
 {
-    struct reader *next;
+    struct iterator *next;
     uint64_t era, offset;
     const char *file;
-    int rv = reader_open_next_whole(d->reader, &next, em);
+    int rv = iterator_open_next_whole(d->iterator, &next, em);
     if (rv) {
         return rv;
     }
-    reader_where(next, &era, &file, &offset);
+    iterator_where(next, &era, &file, &offset);
     if (!d->named_era) {
         dump_fail_era(d, era, file);
-        reader_close(next);
+        iterator_close(next);
         return 0;
     }
     dump_read_from(d, next);
@@ -129,8 +129,8 @@ static int copy_next_era(struct dump *d, struct errmsg *em)
 /* A search does not wait at the end of an era: the next one may never get a new transaction. */
 static int search_next_era(struct dump *d, struct errmsg *em)
 {
-    struct reader *next;
-    int rv = reader_open_next_once(d->reader, &next, em);
+    struct iterator *next;
+    int rv = iterator_open_next_once(d->iterator, &next, em);
     if (rv) {
         return rv;
     }
@@ -156,8 +156,8 @@ static int cross_era(struct dump *d, struct errmsg *em)
         dump_drop(d, E_CLOSED, em);
         return 0;
     }
-    int rv = d->next_era ? 0 : reader_open_next_era(d->reader, &d->next_era, em);
-    rv = rv ? rv : reader_find_new(d->next_era, em);
+    int rv = d->next_era ? 0 : iterator_open_next_era(d->iterator, &d->next_era, em);
+    rv = rv ? rv : iterator_find_new(d->next_era, em);
     if (rv > 0) {
         dump_read_from(d, d->next_era);
         d->next_era = NULL;
@@ -165,15 +165,15 @@ static int cross_era(struct dump *d, struct errmsg *em)
     return rv;
 }
 
-static void dump_reader_failed(struct dump *d, int rv, const struct errmsg *em)
+static void dump_iterator_failed(struct dump *d, int rv, const struct errmsg *em)
 {
-    if (rv == READER_DIVERGED && d->ahead) {
+    if (rv == ITERATOR_DIVERGED && d->ahead) {
         /* The replica has a GTID that this node lacks. Another node may have it: the leader has not
          * found it errant. So only close the connection, and the replica tries again. */
         dump_drop(d, rv, em);
-    } else if (rv == READER_DIVERGED || rv == READER_HOLE) {
-        dump_fail_gtid(d, rv, reader_missing_gtid(d->reader));
-    } else if (rv == READER_PURGED && d->gtid_flavour == FLAVOUR_NONE) {
+    } else if (rv == ITERATOR_DIVERGED || rv == ITERATOR_HOLE) {
+        dump_fail_gtid(d, rv, iterator_missing_gtid(d->iterator));
+    } else if (rv == ITERATOR_PURGED && d->gtid_flavour == FLAVOUR_NONE) {
         /* The next file was purged. Only a replica that reads by position gets this error. One that
          * reads by GTID may lack nothing: perhaps it was ahead of this node, which has fetched
          * newer files since. For such a replica the branch below closes the connection, and it
@@ -185,15 +185,15 @@ static void dump_reader_failed(struct dump *d, int rv, const struct errmsg *em)
 }
 
 /* Sends the next whole transactions at once, unless some of their events have to be looked at one
- * by one. Returns the same as reader_next_run. */
+ * by one. Returns the same as iterator_next_run. */
 static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 {
-    struct reader_run run;
+    struct iterator_run run;
     if (d->left || d->skipped || d->leaving_out || d->until || d->limit.era ||
         d->mode == DUMP_BY_POSITION_AND_GTIDS) {
         return 0;
     }
-    int rv = reader_next_run(d->reader, max, d->unusual, &run, em);
+    int rv = iterator_next_run(d->iterator, max, d->unusual, &run, em);
     if (rv > 0) {
         dump_put_run(d, &run);
     }
@@ -204,7 +204,7 @@ static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
  * a single event. Returns > 0; 0 at the watermark; or an error. */
 static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     if (dump_filter_is_busy(d)) {
         return dump_filter_continue(d, max, em);
     }
@@ -213,13 +213,13 @@ static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
         return rv ? rv : 1;
     }
     if (d->search_tables) {
-        d->examined += reader_skip_other_tables(d->reader, d->search_tables);
+        d->examined += iterator_skip_other_tables(d->iterator, d->search_tables);
     }
     int rv = send_next_run(d, max, em);
     if (rv) {
         return rv;
     }
-    rv = reader_next(d->reader, &ev, em);
+    rv = iterator_next(d->iterator, &ev, em);
     if (rv > 0) {
         d->caught_up = false;
         dump_put_event(d, &ev);
@@ -255,7 +255,7 @@ static void dump_give_way(struct dump *d, uint64_t began)
 static void dump_send_events(struct dump *d)
 {
     struct errmsg em = {""};
-    if (dump_is_over(d) || d->phase < DUMP_OPENING || (!d->reader && !dump_open(d))) {
+    if (dump_is_over(d) || d->phase < DUMP_OPENING || (!d->iterator && !dump_open(d))) {
         if (!dump_is_over(d)) {
             dump_flush(d);
         }
@@ -268,7 +268,7 @@ static void dump_send_events(struct dump *d)
     d->rests_until = d->rests_until > began ? d->rests_until : 0;
     while (!dump_is_over(d) && rv != 0 && (max = queue_room(d)) > 0) {
         rv = send_next_event(d, max, &em);
-        if (rv == READER_ERA_END) {
+        if (rv == ITERATOR_ERA_END) {
             rv = cross_era(d, &em);
         }
         if (dump_is_over(d)) {
@@ -280,7 +280,7 @@ static void dump_send_events(struct dump *d)
             break;
         }
         if (rv < 0) {
-            dump_reader_failed(d, rv, &em);
+            dump_iterator_failed(d, rv, &em);
         } else if (rv == 0) {
             reached_visible_end(d);
         }
@@ -299,7 +299,7 @@ static void dump_send_events(struct dump *d)
     }
     d->examined = 0;
     if ((rv == 0 && !waits) || (d->large.n > DUMP_EVENT && !dump_filter_is_busy(d))) {
-        reader_free_buffer(d->reader);
+        iterator_free_buffer(d->iterator);
         d->large.n = 0;
     }
     dump_flush(d);
@@ -326,7 +326,7 @@ void dump_changed(struct dump *d)
 void dump_rest(struct dump *d)
 {
     if (d->phase == DUMP_FULL && !dump_filter_is_busy(d)) {
-        reader_free_buffer(d->reader);
+        iterator_free_buffer(d->iterator);
     }
     if (d->filter) {
         filter_rest(d->filter);
@@ -364,9 +364,9 @@ static void send_heartbeat(struct dump *d)
     }
     if (d->phase == DUMP_NO_PLACE_FORMAT && !dump_is_over(d)) {
         dump_put_heartbeat(d, d->named_era, d->file, d->position);
-    } else if (d->reader && d->at > EVENT_MAGIC_SIZE) {
+    } else if (d->iterator && d->at > EVENT_MAGIC_SIZE) {
         /* The heartbeat names the file and position up to which events were sent, because the
-         * replica has the format description of that file. d->reader may be in a later file
+         * replica has the format description of that file. d->iterator may be in a later file
          * already. */
         dump_put_heartbeat(d, d->at_era, d->at_file, d->at);
     }
@@ -600,9 +600,9 @@ void dump_close(struct dump *d)
     d->queued = 0;
     env_timer_close(&d->timer);
     env_timer_close(&d->pause);
-    reader_close(d->reader);
-    reader_close(d->next_era);
-    d->reader = d->next_era = NULL;
+    iterator_close(d->iterator);
+    iterator_close(d->next_era);
+    d->iterator = d->next_era = NULL;
     env_log(w->env, d->is_search ? ENV_DEBUG : ENV_INFO,
             "dump ends id=%lu peer=%s server_id=%lu file=%s position=%llu events=%llu",
             (unsigned long)d->session->sql.connection_id, d->session->peer,

@@ -161,12 +161,12 @@ void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why)
     fail_with_text(d, PLACE_NONE, "%s", why->text);
 }
 
-void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid)
+void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid)
 {
     char name[GTID_TEXT_SIZE];
     gtid_text(gtid, name, sizeof name);
     fail_with_text(d, PLACE_NONE,
-                   reader_code == READER_HOLE ? MSG_GTID_HOLE : MSG_SLAVE_HAS_DIVERGED, name);
+                   iterator_code == ITERATOR_HOLE ? MSG_GTID_HOLE : MSG_SLAVE_HAS_DIVERGED, name);
 }
 
 /* For GTIDs that neither the cluster nor its source has. MySQL: the text begins like MySQL's own,
@@ -194,7 +194,7 @@ void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
         buf_cstr(&set));
 }
 
-void dump_fail_anonymous(struct dump *d, const struct reader_event *event)
+void dump_fail_anonymous(struct dump *d, const struct iterator_event *event)
 {
     fail_with_text(
         d, PLACE_ALL,
@@ -239,14 +239,14 @@ void dump_finish(struct dump *d)
 
 void dump_drop(struct dump *d, int code, const struct errmsg *em)
 {
-    env_log(d->session->env, code == READER_CORRUPT ? ENV_ERROR : ENV_WARN,
+    env_log(d->session->env, code == ITERATOR_CORRUPT ? ENV_ERROR : ENV_WARN,
             "dump closed id=%lu peer=%s code=%s why=\"%s\"",
             (unsigned long)d->session->sql.connection_id, d->session->peer, err_name(code),
             em->text);
     /* no error packet can be sent in the middle of an event */
-    if (code == READER_CORRUPT && !d->left) {
+    if (code == ITERATOR_CORRUPT && !d->left) {
         put_err(d->session->wire, ER_UNKNOWN, NULL, MSG_FILE_IS_DAMAGED, em->text);
-    } else if (code == READER_UNAVAILABLE && !d->left) {
+    } else if (code == ITERATOR_UNAVAILABLE && !d->left) {
         put_err(d->session->wire, ER_UNKNOWN, NULL, "%.480s", em->text);
     }
     session_send_and_end(d->session);

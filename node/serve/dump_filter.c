@@ -217,7 +217,7 @@ static void correct_server_position(struct dump *d)
     }
 }
 
-void dump_filter_run(struct dump *d, const struct reader_run *run,
+void dump_filter_run(struct dump *d, const struct iterator_run *run,
                      const struct event_format *format)
 {
     const uint8_t *event = run->bytes;
@@ -239,7 +239,7 @@ void dump_filter_run(struct dump *d, const struct reader_run *run,
     correct_server_position(d);
 }
 
-bool dump_filter_event(struct dump *d, const struct reader_event *event,
+bool dump_filter_event(struct dump *d, const struct iterator_event *event,
                        const struct event_format *format)
 {
     int rv = feed_event(d, format, event->bytes, !event->in_pieces, event->start);
@@ -262,8 +262,8 @@ int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em)
 {
     d->last_sent = env_now(d->session->env);
     if (d->needs_all) {
-        struct reader_event event = d->large;
-        int rv = reader_read_whole(d->reader, &event, em);
+        struct iterator_event event = d->large;
+        int rv = iterator_read_whole(d->iterator, &event, em);
         if (rv) {
             return rv;
         }

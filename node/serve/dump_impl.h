@@ -6,7 +6,7 @@
 #include "node/serve/dump.h"
 #include "protocol/base/buf.h"
 #include "protocol/binlog/filter.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 enum {
     DUMP_EVENT = 12 << 10, /* bytes; larger events are sent in pieces */
@@ -28,14 +28,14 @@ enum dump_phase {
     DUMP_JUDGING, /* waits for the check for errant transactions */
     /* Waits until this node has everything that was committed when the dump began. */
     DUMP_CATCHING_UP,
-    /* opens the reader at the place where the replica wants to begin */
+    /* opens the iterator at the place where the replica wants to begin */
     DUMP_OPENING,
     /* Waits, because that place does not exist yet. The replica has been told the name of the
      * file. */
     DUMP_NO_PLACE,
     /* Like DUMP_NO_PLACE, and the replica has got the format description of another file. */
     DUMP_NO_PLACE_FORMAT,
-    DUMP_SENDING, /* sends events, or waits for new ones; the reader is open from here on */
+    DUMP_SENDING, /* sends events, or waits for new ones; the iterator is open from here on */
     DUMP_FULL     /* waits until the kernel has taken what is queued */
 };
 
@@ -75,7 +75,7 @@ struct dump {
     bool skip_tagged;
     bool annotate;
     bool knows_checksums;
-    bool strict; /* MariaDB's GTID strict mode: see reader_be_strict */
+    bool strict; /* MariaDB's GTID strict mode: see iterator_be_strict */
     /* MariaDB's START SLAVE UNTIL: the last GTID to send in each domain, without the domains that
      * have reached it. NULL: the replica gave no end. */
     struct gtid *until;
@@ -92,7 +92,7 @@ struct dump {
     bool counts_too_far; /* the sizes of the events that it got add up to more than its position */
     bool needs_all;      /* the filter waits for all bytes of the event `large` */
     bool begins_large;   /* the next step reads or unpacks that event */
-    struct reader_event large;
+    struct iterator_event large;
     size_t holds;    /* bytes of memory for a large event that it is in the middle of; 0: none */
     uint64_t fed_at; /* offset of the last event that the filter got */
     size_t examined; /* bytes that the filter has got, and of indexes, in this turn of the loop */
@@ -105,15 +105,15 @@ struct dump {
     bool ahead;
 
     /* the state of the stream */
-    struct reader *reader; /* NULL before DUMP_SENDING */
+    struct iterator *iterator; /* NULL before DUMP_SENDING */
     /* Dump by position, at the end of an era: searches the next era for transactions that are new
      * to the replica. */
-    struct reader *next_era;
+    struct iterator *next_era;
     /* Checksums of the events that the node makes itself: first as agreed with the replica, later
      * as in the last format description. */
     enum event_checksum checksum;
-    /* The replica has been told where the reader begins. So `new_file` of the reader's first event
-     * is ignored. */
+    /* The replica has been told where the iterator begins. So `new_file` of the iterator's first
+     * event is ignored. */
     bool announced;
     bool old_format; /* the server that wrote the current file does not know HEARTBEAT_V2 events */
     /* Format descriptions are sent with the field `created` set to 0. Otherwise they would tell the
@@ -147,7 +147,7 @@ struct dump {
     bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
     uint64_t last_sent;
-    uint64_t waits_since; /* the reader has had no event since; 0: it does not wait for a file */
+    uint64_t waits_since; /* the iterator has had no event since; 0: it does not wait for a file */
     uint64_t warn_at;     /* earliest time of the next warning that the archive cannot be read */
     uint64_t events;
     uint64_t since_wall;
@@ -170,11 +170,11 @@ void dump_close(struct dump *d);
 /* Makes a dump from the command. NULL: the client got an error; the session may be over. */
 struct dump *dump_new(struct session *session, const struct packet *packet);
 void dump_enter(struct dump *d, enum dump_phase next);
-/* Opens the reader, and tells the replica where it begins. False: the dump has to wait, or is
+/* Opens the iterator, and tells the replica where it begins. False: the dump has to wait, or is
  * over. */
 bool dump_open(struct dump *d);
-/* Does this error of the reader only mean that dump_changed has to try again? A replica outwaits an
- * archive that fails, because it would give up after some attempts. A person gets the error. */
+/* Does this error of the iterator only mean that dump_changed has to try again? A replica outwaits
+ * an archive that fails, because it would give up after some attempts. A person gets the error. */
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em);
 /* For a dump that waits for a file or position which does not exist yet. Before the first
  * heartbeat, puts the format description of another file, if this node has one. */
@@ -188,15 +188,15 @@ void dump_put_rotate(struct dump *d, uint64_t era, const char *file, uint64_t po
 void dump_put_format(struct dump *d, const struct event_format *format, const uint8_t *event,
                      size_t n, unsigned how);
 void dump_put_heartbeat(struct dump *d, uint64_t era, const char *file, uint64_t position);
-void dump_put_event(struct dump *d, const struct reader_event *event);
+void dump_put_event(struct dump *d, const struct iterator_event *event);
 /* The last step of dump_put_event: puts the event itself, or what takes its place. */
-void dump_put_content(struct dump *d, const struct reader_event *event);
+void dump_put_content(struct dump *d, const struct iterator_event *event);
 /* Moves a replica that adds up the sizes of events to this place in the current file. */
 void dump_put_position(struct dump *d, uint64_t era, const char *file, uint64_t position);
 /* Puts whole transactions as they are stored, all at once. */
-void dump_put_run(struct dump *d, const struct reader_run *run);
+void dump_put_run(struct dump *d, const struct iterator_run *run);
 /* Puts the next piece of a large event, at most `max` bytes. Returns 0 or an error of the
- * reader. */
+ * iterator. */
 int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
 /* Tells the replica up to which position transactions were left out. */
 void dump_put_skipped(struct dump *d);
@@ -213,7 +213,7 @@ void dump_find_unusual(struct dump *d);
 enum dump_rewrite { SEND_AS_IS, LEAVE_OUT, SEND_DUMMY, SEND_BEGIN };
 /* Decides what is sent for this event, and makes the replacement if there is one. May end the
  * dump. */
-enum dump_rewrite dump_rewrite(struct dump *d, const struct reader_event *event,
+enum dump_rewrite dump_rewrite(struct dump *d, const struct iterator_event *event,
                                const struct event_format *format);
 
 /* ---- dump_until.c */
@@ -232,7 +232,7 @@ void dump_until_check(struct dump *d);
 
 void dump_limit_set(struct dump *d);
 /* True: the event is not sent. If it is beyond the limit of the account, the dump is over. */
-bool dump_limit_withholds(struct dump *d, const struct reader_event *event);
+bool dump_limit_withholds(struct dump *d, const struct iterator_event *event);
 
 /* ---- dump_filter.c */
 
@@ -244,13 +244,13 @@ void dump_filter_find_unusual(struct dump *d);
 bool dump_filter_checks_server(struct dump *d);
 bool dump_filter_server_checked(struct dump *d, const struct reply *reply);
 
-void dump_filter_run(struct dump *d, const struct reader_run *run,
+void dump_filter_run(struct dump *d, const struct iterator_run *run,
                      const struct event_format *format);
 /* True: the event is to be sent as it is. */
-bool dump_filter_event(struct dump *d, const struct reader_event *event,
+bool dump_filter_event(struct dump *d, const struct iterator_event *event,
                        const struct event_format *format);
 /* While this is true, call dump_filter_continue, and read no other event. That function returns 1
- * or an error of the reader. */
+ * or an error of the iterator. */
 bool dump_filter_is_busy(const struct dump *d);
 int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em);
 /* Call this at the end of each turn: counts the memory that the dump keeps, and frees the rest. */
@@ -302,10 +302,10 @@ void dump_fail_unmarked(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
 void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why);
-/* reader_code: READER_DIVERGED or READER_HOLE */
-void dump_fail_gtid(struct dump *d, int reader_code, const struct gtid *gtid);
+/* iterator_code: ITERATOR_DIVERGED or ITERATOR_HOLE */
+void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid);
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids);
-void dump_fail_anonymous(struct dump *d, const struct reader_event *event);
+void dump_fail_anonymous(struct dump *d, const struct iterator_event *event);
 /* For a program that copies the files: the next era has another source, whose files may have the
  * same names as those that were copied. */
 void dump_fail_era(struct dump *d, uint64_t next, const char *file);

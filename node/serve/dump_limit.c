@@ -26,7 +26,7 @@ void dump_limit_set(struct dump *d)
     }
 }
 
-bool dump_limit_withholds(struct dump *d, const struct reader_event *ev)
+bool dump_limit_withholds(struct dump *d, const struct iterator_event *ev)
 {
     const struct account_limit *limit = &d->limit;
     const struct filelist *files = d->session->worker->sub.fileset->files;

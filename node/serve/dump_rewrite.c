@@ -43,7 +43,7 @@ enum {
     DUMMY_QUERY_MIN = QUERY_HEADER + 1 + 1
 };
 
-static enum dump_rewrite choose_rewrite(const struct dump *d, const struct reader_event *ev)
+static enum dump_rewrite choose_rewrite(const struct dump *d, const struct iterator_event *ev)
 {
     bool tolerates_holes = d->capability >= TOLERATES_HOLES;
     switch (ev->type) {
@@ -125,12 +125,12 @@ static bool make_begin(uint8_t *event, size_t n)
 
 /* Makes a replacement of the same length in `scratch`. An ANNOTATE event can be as large as a
  * statement; it is read as a whole for this. False: the dump is over. */
-static bool make_replacement(struct dump *d, const struct reader_event *stored,
+static bool make_replacement(struct dump *d, const struct iterator_event *stored,
                              const struct event_format *format, bool begin)
 {
     struct errmsg em = {""};
-    struct reader_event all = *stored, *ev = &all;
-    int rv = all.in_pieces ? reader_read_whole(d->reader, &all, &em) : 0;
+    struct iterator_event all = *stored, *ev = &all;
+    int rv = all.in_pieces ? iterator_read_whole(d->iterator, &all, &em) : 0;
     if (rv) {
         dump_drop(d, rv, &em);
         return false;
@@ -169,7 +169,7 @@ void dump_find_unusual(struct dump *d)
     }
 }
 
-enum dump_rewrite dump_rewrite(struct dump *d, const struct reader_event *ev,
+enum dump_rewrite dump_rewrite(struct dump *d, const struct iterator_event *ev,
                                const struct event_format *format)
 {
     enum dump_rewrite how = format->flavour == FLAVOUR_MARIADB ? choose_rewrite(d, ev) : SEND_AS_IS;

@@ -25,7 +25,7 @@ static void dump_put(struct dump *d, const uint8_t *event, size_t n)
     d->last_sent = env_now(d->session->env);
 }
 
-void dump_put_run(struct dump *d, const struct reader_run *run)
+void dump_put_run(struct dump *d, const struct iterator_run *run)
 {
     const uint8_t *fde;
     size_t n;
@@ -38,7 +38,7 @@ void dump_put_run(struct dump *d, const struct reader_run *run)
     d->moved = true;
     d->caught_up = d->inside = false;
     if (d->filter) {
-        dump_filter_run(d, run, reader_format(d->reader, &fde, &n));
+        dump_filter_run(d, run, iterator_format(d->iterator, &fde, &n));
     } else {
         (void)stream_put_events(d->session->wire, d->semi_sync, run->bytes, run->sizes,
                                 run->events);
@@ -48,7 +48,7 @@ void dump_put_run(struct dump *d, const struct reader_run *run)
 
 /* Puts the event as it is stored: all of it, or only the header of its packet if it is sent in
  * pieces. */
-static void put_stored_event(struct dump *d, const struct reader_event *ev)
+static void put_stored_event(struct dump *d, const struct iterator_event *ev)
 {
     if (!ev->in_pieces) {
         dump_put(d, ev->bytes, ev->n);
@@ -63,7 +63,7 @@ int dump_put_piece(struct dump *d, size_t max, struct errmsg *em)
 {
     const uint8_t *bytes;
     size_t n;
-    int rv = reader_next_piece(d->reader, max, &bytes, &n, em);
+    int rv = iterator_next_piece(d->iterator, max, &bytes, &n, em);
     if (rv) {
         return rv;
     }
@@ -155,7 +155,7 @@ void dump_take_skipped(struct dump *d, const char *file, uint64_t end)
     d->skipped = true;
     const char *now;
     uint64_t offset;
-    reader_where(d->reader, &d->skipped_era, &now, &offset);
+    iterator_where(d->iterator, &d->skipped_era, &now, &offset);
     snprintf(d->skipped_file, sizeof d->skipped_file, "%s", file);
     d->skipped_end = end;
 }
@@ -176,7 +176,7 @@ void dump_put_position(struct dump *d, uint64_t era, const char *file, uint64_t 
 {
     const uint8_t *fde;
     size_t n;
-    const struct event_format *format = reader_format(d->reader, &fde, &n);
+    const struct event_format *format = iterator_format(d->iterator, &fde, &n);
     d->counts_too_far = false;
     dump_put_rotate(d, era, file, position);
     if (format && !dump_is_over(d)) {
@@ -199,7 +199,7 @@ void dump_put_skipped(struct dump *d)
     }
     uint64_t era, offset;
     const char *file;
-    reader_where(d->reader, &era, &file, &offset);
+    iterator_where(d->iterator, &era, &file, &offset);
     d->at_era = strcmp(file, d->skipped_file) == 0 ? era : d->at_era;
     snprintf(d->at_file, sizeof d->at_file, "%s", d->skipped_file);
     d->at = d->skipped_end;
@@ -209,16 +209,16 @@ void dump_put_skipped(struct dump *d)
 
 /* True if the event belongs to a transaction that is left out here. These are: transactions that
  * the replica has, if it gave both a position and GTIDs; tagged ones, if the replica does not know
- * tags; those after the end that START SLAVE UNTIL gives. (In a dump by GTIDs, the reader leaves
+ * tags; those after the end that START SLAVE UNTIL gives. (In a dump by GTIDs, the iterator leaves
  * out what the replica has.) */
-static bool is_left_out(struct dump *d, const struct reader_event *ev)
+static bool is_left_out(struct dump *d, const struct iterator_event *ev)
 {
     if (event_is_gtid(ev->type) &&
         (d->mode == DUMP_BY_POSITION_AND_GTIDS || d->skip_tagged || d->until)) {
         const uint8_t *fde;
         size_t n;
         struct event_gtid g;
-        const struct event_format *format = reader_format(d->reader, &fde, &n);
+        const struct event_format *format = iterator_format(d->iterator, &fde, &n);
         if (format && event_gtid_read(format, ev->bytes, ev->n, &g, NULL) == 0) {
             bool has = d->mode == DUMP_BY_POSITION_AND_GTIDS && g.gtid.flavour == FLAVOUR_MYSQL &&
                        gtid_set_contains(d->have, &g.gtid);
@@ -236,7 +236,7 @@ static bool is_left_out(struct dump *d, const struct reader_event *ev)
     return true;
 }
 
-static void update_gtid_state(struct dump *d, const struct reader_event *ev,
+static void update_gtid_state(struct dump *d, const struct iterator_event *ev,
                               const struct event_format *format)
 {
     struct event_gtid g;
@@ -248,10 +248,10 @@ static void update_gtid_state(struct dump *d, const struct reader_event *ev,
     }
 }
 
-static void announce_file(struct dump *d, const struct reader_event *ev,
+static void announce_file(struct dump *d, const struct iterator_event *ev,
                           const struct event_format *format, const uint8_t *fde, size_t n)
 {
-    /* If the reader began at the very end of a file, its first event may be in the next file. The
+    /* If the iterator began at the very end of a file, its first event may be in the next file. The
      * replica has not been told the name of that one. */
     bool known = d->announced && strcmp(ev->file, d->at_file) == 0;
     d->announced = false;
@@ -264,12 +264,12 @@ static void announce_file(struct dump *d, const struct reader_event *ev,
     }
 }
 
-void dump_put_event(struct dump *d, const struct reader_event *ev)
+void dump_put_event(struct dump *d, const struct iterator_event *ev)
 {
     const uint8_t *fde;
     size_t n;
-    const struct event_format *format = reader_format(d->reader, &fde, &n);
-    CHECK(format); /* the reader returns no event before it has a format description */
+    const struct event_format *format = iterator_format(d->iterator, &fde, &n);
+    CHECK(format); /* the iterator returns no event before it has a format description */
     if (ev->skipped) {
         dump_take_skipped(d, ev->skipped_file, ev->skipped_end);
     }
@@ -298,11 +298,11 @@ void dump_put_event(struct dump *d, const struct reader_event *ev)
     dump_put_content(d, ev);
 }
 
-void dump_put_content(struct dump *d, const struct reader_event *ev)
+void dump_put_content(struct dump *d, const struct iterator_event *ev)
 {
     const uint8_t *fde;
     size_t n;
-    const struct event_format *format = reader_format(d->reader, &fde, &n);
+    const struct event_format *format = iterator_format(d->iterator, &fde, &n);
     if (d->filter && !dump_filter_event(d, ev, format)) {
         return;
     }

@@ -1,7 +1,7 @@
 /* dump_start.c: starts a dump: what the replica asks for, in which dialect, and where the dump
  * begins.
  *
- * Happy path: the command and the session's variables make a struct dump. The reader is opened. A
+ * Happy path: the command and the session's variables make a struct dump. The iterator is opened. A
  * ROTATE event tells the replica where the dump begins. If that is in the middle of a file, the
  * format description of the file follows.
  *
@@ -97,8 +97,8 @@ void dump_put_stand_in(struct dump *d)
 {
     struct store_sub *sub = &d->session->worker->sub;
     const struct fileset_entry *end;
-    struct reader *reader;
-    struct reader_event ev;
+    struct iterator *iterator;
+    struct iterator_event ev;
     struct errmsg em = {""};
     uint64_t offset;
     const uint8_t *fde;
@@ -106,16 +106,16 @@ void dump_put_stand_in(struct dump *d)
     if (!store_sub_visible_end(sub, &end, &offset) || offset <= EVENT_MAGIC_SIZE) {
         return;
     }
-    int rv = reader_open_position(sub, end->file->era, end->file->name, EVENT_MAGIC_SIZE, &reader,
-                                  &em);
+    int rv = iterator_open_position(sub, end->file->era, end->file->name, EVENT_MAGIC_SIZE,
+                                    &iterator, &em);
     if (!rv) {
-        rv = reader_next(reader, &ev, &em);
-        const struct event_format *format = rv > 0 ? reader_format(reader, &fde, &n) : NULL;
+        rv = iterator_next(iterator, &ev, &em);
+        const struct event_format *format = rv > 0 ? iterator_format(iterator, &fde, &n) : NULL;
         if (format && (format->checksum == CHECKSUM_NONE || d->knows_checksums)) {
             dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
             dump_enter(d, DUMP_NO_PLACE_FORMAT);
         }
-        reader_close(reader);
+        iterator_close(iterator);
     }
     if (rv < 0) {
         env_log(d->session->env, ENV_WARN, "dump: cannot read %s: %s", end->file->name, em.text);
@@ -125,7 +125,7 @@ void dump_put_stand_in(struct dump *d)
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
 {
     enum { WARN_EVERY_S = 60, STARVED_S = 10 };
-    if (rv != READER_WAITS && (rv != READER_UNAVAILABLE || d->is_search || d->non_block)) {
+    if (rv != ITERATOR_WAITS && (rv != ITERATOR_UNAVAILABLE || d->is_search || d->non_block)) {
         d->waits_since = 0;
         return false;
     }
@@ -135,7 +135,7 @@ bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
     if (is_starved) {
         d->session->worker->host->counters->starved_at = now;
     }
-    if ((is_starved || rv == READER_UNAVAILABLE) && now >= d->warn_at) {
+    if ((is_starved || rv == ITERATOR_UNAVAILABLE) && now >= d->warn_at) {
         d->warn_at = now + WARN_EVERY_S * ENV_S;
         env_log(d->session->env, ENV_WARN, "dump waits for the archive id=%lu who=%s why=\"%s\"",
                 (unsigned long)d->session->sql.connection_id, session_name(d->session).text,
@@ -144,16 +144,16 @@ bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
     return true;
 }
 
-static void reader_not_opened(struct dump *d, int rv, const struct errmsg *em)
+static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
 {
     bool wait = false;
     if (dump_can_wait(d, rv, em)) {
         return;
     }
     switch (rv) {
-    case READER_NOT_YET: wait = !d->non_block || !d->session->worker->sub.fileset; break;
-    case READER_UNKNOWN_FILE: wait = !d->non_block && place_may_come(d, true); break;
-    case READER_BEYOND: wait = !d->non_block && place_may_come(d, false); break;
+    case ITERATOR_NOT_YET: wait = !d->non_block || !d->session->worker->sub.fileset; break;
+    case ITERATOR_UNKNOWN_FILE: wait = !d->non_block && place_may_come(d, true); break;
+    case ITERATOR_BEYOND: wait = !d->non_block && place_may_come(d, false); break;
     default: break;
     }
     if (wait) {
@@ -161,43 +161,44 @@ static void reader_not_opened(struct dump *d, int rv, const struct errmsg *em)
         return;
     }
     switch (rv) {
-    case READER_NOT_YET: dump_finish(d); break;
-    case READER_UNKNOWN_FILE: dump_fail(d, DUMP_ERROR_UNKNOWN_FILE); break;
-    case READER_BEYOND: dump_fail(d, DUMP_ERROR_BEYOND); break;
-    case READER_BAD_POSITION:
+    case ITERATOR_NOT_YET: dump_finish(d); break;
+    case ITERATOR_UNKNOWN_FILE: dump_fail(d, DUMP_ERROR_UNKNOWN_FILE); break;
+    case ITERATOR_BEYOND: dump_fail(d, DUMP_ERROR_BEYOND); break;
+    case ITERATOR_BAD_POSITION:
         dump_fail(d, d->position < EVENT_MAGIC_SIZE ? DUMP_ERROR_BELOW : DUMP_ERROR_NO_EVENT);
         break;
-    case READER_PURGED: dump_fail_purged(d); break;
-    case READER_HIDDEN_DOMAIN: dump_fail_hidden_domain(d, em); break;
+    case ITERATOR_PURGED: dump_fail_purged(d); break;
+    case ITERATOR_HIDDEN_DOMAIN: dump_fail_hidden_domain(d, em); break;
     default: dump_drop(d, rv, em); break;
     }
 }
 
-/* Does the replica have the first transaction of the file in which the reader begins? If so, it has
- * read the beginning of that file before, and must not be told again that the source was restarted
- * there (created_0). */
+/* Does the replica have the first transaction of the file in which the iterator begins? If so, it
+ * has read the beginning of that file before, and must not be told again that the source was
+ * restarted there (created_0). */
 static bool has_first_transaction(struct dump *d)
 {
     enum { EVENTS_MAX = 8 }; /* the GTID event is among the first events of a file */
-    struct reader *reader = NULL;
-    struct reader_event ev;
+    struct iterator *iterator = NULL;
+    struct iterator_event ev;
     uint64_t era, offset;
     const char *file;
     struct errmsg em;
     bool has = false;
-    reader_where(d->reader, &era, &file, &offset);
+    iterator_where(d->iterator, &era, &file, &offset);
     if (gtid_set_is_empty(d->have)) {
         return false;
     }
-    int rv = reader_open_position(&d->session->worker->sub, era, file, EVENT_MAGIC_SIZE, &reader,
-                                  &em);
+    int rv = iterator_open_position(&d->session->worker->sub, era, file, EVENT_MAGIC_SIZE,
+                                    &iterator, &em);
     bool open = !rv;
-    for (int i = 0; open && i < EVENTS_MAX && (rv = reader_next(reader, &ev, &em)) > 0; i++) {
+    for (int i = 0; open && i < EVENTS_MAX && (rv = iterator_next(iterator, &ev, &em)) > 0; i++) {
         const uint8_t *fde;
         size_t n;
         struct event_gtid g;
         if (event_is_gtid(ev.type)) {
-            has = event_gtid_read(reader_format(reader, &fde, &n), ev.bytes, ev.n, &g, NULL) == 0 &&
+            has = event_gtid_read(iterator_format(iterator, &fde, &n), ev.bytes, ev.n, &g, NULL) ==
+                      0 &&
                   g.gtid.flavour == FLAVOUR_MYSQL && gtid_set_contains(d->have, &g.gtid);
             break;
         }
@@ -206,7 +207,7 @@ static bool has_first_transaction(struct dump *d)
         env_log(d->session->env, ENV_WARN, "dump: cannot read the file's first transaction: %s",
                 em.text);
     }
-    reader_close(reader);
+    iterator_close(iterator);
     return has;
 }
 
@@ -225,14 +226,14 @@ static void log_start(struct dump *d, const char *file, uint64_t offset)
             buf_cstr(&have));
 }
 
-/* The reader has been opened: tells the replica where it begins. */
-static void reader_opened(struct dump *d)
+/* The iterator has been opened: tells the replica where it begins. */
+static void iterator_opened(struct dump *d)
 {
     uint64_t era, offset;
     const char *file;
     const uint8_t *fde;
     size_t n;
-    reader_where(d->reader, &era, &file, &offset);
+    iterator_where(d->iterator, &era, &file, &offset);
     if (d->filter && d->mode != DUMP_BY_GTIDS && offset < d->position) {
         offset = d->position;
         filter_skip_to(d->filter, offset);
@@ -248,7 +249,7 @@ static void reader_opened(struct dump *d)
     d->at = offset;
     dump_note(d, NOTE_DUMP_MOVED, NULL);
     dump_put_rotate(d, era, file, offset);
-    const struct event_format *format = reader_format(d->reader, &fde, &n);
+    const struct event_format *format = iterator_format(d->iterator, &fde, &n);
     if (!dump_is_over(d) && offset > EVENT_MAGIC_SIZE && format) {
         dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
     }
@@ -280,20 +281,22 @@ bool dump_open(struct dump *d)
         dump_drop(d, rv, &em);
         return false;
     }
-    rv = d->mode == DUMP_BY_GTIDS ? reader_open_gtid(sub, d->have, &d->reader, &em)
-         : d->is_search ? reader_open_once(sub, d->named_era, d->file, d->position, &d->reader, &em)
-         : d->filter ? reader_open_before(sub, d->named_era, d->file, d->position, &d->reader, &em)
-                     : reader_open_position(sub, d->named_era ? d->named_era : d->era, d->file,
-                                            d->position, &d->reader, &em);
+    rv = d->mode == DUMP_BY_GTIDS ? iterator_open_gtid(sub, d->have, &d->iterator, &em)
+         : d->is_search
+             ? iterator_open_once(sub, d->named_era, d->file, d->position, &d->iterator, &em)
+         : d->filter
+             ? iterator_open_before(sub, d->named_era, d->file, d->position, &d->iterator, &em)
+             : iterator_open_position(sub, d->named_era ? d->named_era : d->era, d->file,
+                                      d->position, &d->iterator, &em);
     if (rv) {
-        reader_not_opened(d, rv, &em);
+        iterator_not_opened(d, rv, &em);
         return false;
     }
     if (d->strict) {
-        reader_be_strict(d->reader);
+        iterator_be_strict(d->iterator);
     }
-    reader_cut_large(d->reader, DUMP_EVENT);
-    reader_opened(d);
+    iterator_cut_large(d->iterator, DUMP_EVENT);
+    iterator_opened(d);
     return !dump_is_over(d);
 }
 
@@ -467,7 +470,7 @@ struct dump *dump_new(struct session *s, const struct packet *p)
             d, ER_SPECIFIC_ACCESS_DENIED,
             "Access denied; this account is limited to some tables, and this client needs the whole binlog");
     }
-    /* twice the size, because d->reader will have its own copy of the set */
+    /* twice the size, because d->iterator will have its own copy of the set */
     s->gtid_bytes = d->have ? 2 * gtid_set_memory(d->have) : 0;
     if (!session_may_use(s, 0)) {
         dump_free(d);

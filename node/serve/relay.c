@@ -14,7 +14,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/statement.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -260,18 +260,18 @@ static int find_place(struct store_sub *files, const struct gtid_set *have,
                       struct sql_position *position, struct errmsg *em)
 {
     const struct fileset_entry *newest;
-    struct reader *reader = NULL;
+    struct iterator *iterator = NULL;
     uint64_t era, end;
     const char *file;
-    int rv = store_sub_visible_end(files, &newest, &end) ? 0 : READER_NOT_YET;
+    int rv = store_sub_visible_end(files, &newest, &end) ? 0 : ITERATOR_NOT_YET;
     uint64_t newest_era = rv ? 0 : newest->file->era;
-    rv = rv ? rv : reader_open_gtid(files, have, &reader, em);
-    rv = rv ? rv : reader_find_new(reader, em);
+    rv = rv ? rv : iterator_open_gtid(files, have, &iterator, em);
+    rv = rv ? rv : iterator_find_new(iterator, em);
     if (rv >= 0) {
-        reader_where(reader, &era, &file, &position->offset);
+        iterator_where(iterator, &era, &file, &position->offset);
         store_public_name(era == newest_era ? 0 : era, file, position->file);
     }
-    reader_close(reader);
+    iterator_close(iterator);
     return rv < 0 ? rv : 0;
 }
 

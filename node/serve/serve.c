@@ -34,7 +34,7 @@ enum {
     PARKED_MAX = 1024, /* connections that wait until the node is ready; more are closed */
     /* connections above the limit that may get error 1040 at the same time; more are just closed */
     SESSIONS_REFUSED = 256,
-    DESCRIPTORS_RESERVED = 128, /* file descriptors for files, readers and the source */
+    DESCRIPTORS_RESERVED = 128, /* file descriptors for files, iterators and the source */
     /* free memory is returned to the system only after a peak of at least this many sessions */
     CROWD = 64,
     /* milliseconds; a client that has not logged in after this time may be dropped to make room for

@@ -207,8 +207,8 @@ int gtid_set_decode(struct gtid_set *set, struct cur *c, struct errmsg *em);
  * A *mark* is the GTID (domain, server 0, number). It says that the new source has applied the
  * domain up to this number, although its binlog does not show it. No real server has the id 0. The
  * leader asks the new source for its state and makes the marks. As long as they count, they are
- * stored in the GTID state before each file of the new era (raft/state/state.c), where the readers
- * find them. A domain that the source deletes from its binlog state gets a mark too. */
+ * stored in the GTID state before each file of the new era (raft/state/state.c), where the
+ * iterators find them. A domain that the source deletes from its binlog state gets a mark too. */
 
 /* Adds a mark to *marks, which is created if it is NULL. */
 void gtid_unlogged_mark(struct gtid_set **marks, uint32_t domain, uint64_t number);
@@ -254,7 +254,7 @@ struct gtid_set *gtid_position_within(const struct gtid_set *applied, const stru
 
 /* Would a replica that has all of `held` get anything from this server that is not in `held`?
  * MariaDB: only what the server logged after the newest GTID of `held` in each domain counts. A
- * replica never gets what the server logged before that (storage/reader_position.c). */
+ * replica never gets what the server logged before that (storage/iterator_position.c). */
 bool gtid_brings_more(const struct gtid_set *held, const struct gtid_set *has);
 
 /* MySQL: does the server have a later transaction than one that it lacks? False for MariaDB. */

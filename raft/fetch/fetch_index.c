@@ -5,7 +5,7 @@
  * file. The index of the newest file is kept in memory, and continued when the file grows.
  *
  * Failure modes: a file that cannot be read through gets no index here. That is logged. Its first
- * reader builds the index, or finds the damage. */
+ * iterator builds the index, or finds the damage. */
 #include "raft/fetch/fetch_index.h"
 
 #include "protocol/base/check.h"

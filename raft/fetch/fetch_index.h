@@ -1,6 +1,6 @@
 /* fetch_index.h: builds the indexes of the files that are being fetched, on a separate env, as the
  * files arrive. So nobody waits for the indexes when the files are put in place, and the first
- * readers find them.
+ * iterators find them.
  *
  * Owner: raft/fetch/fetch.c. All calls are made on the loop env, and carried out in the order of
  * the calls. */

@@ -256,7 +256,7 @@ static struct gtid_set *state_remaining_marks(const struct state *s)
 /* MariaDB's FLUSH BINARY LOGS DELETE_DOMAIN_ID begins a file whose head lacks a domain. The cluster
  * keeps that domain, because a lagging replica or a restore may still need its transactions.
  *
- * Adds the domain to *marks, which tell readers that the source's binlog does not show it. Also
+ * Adds the domain to *marks, which tell iterators that the source's binlog does not show it. Also
  * adds it to s->peaks, which block source changes: a candidate's GTIDs no longer tell whether it
  * has the domain's transactions. */
 static void state_note_deleted_domains(struct state *s, const struct gtid_set *head,
@@ -444,7 +444,7 @@ static void state_add_gtid(struct gtid_set *set, const struct gtid *gtid)
 /* Is this transaction past, so that it does not count as new? The binlog of a later source begins
  * with transactions that are held already, and with others that this server logged for itself
  * meanwhile. MariaDB compares positions: everything that comes before the last GTID that we hold of
- * the domain is past. Example: see storage/reader_position.c. */
+ * the domain is past. Example: see storage/iterator_position.c. */
 static bool state_is_past(const struct state *s, const struct gtid *gtid)
 {
     struct gtid end;

@@ -12,7 +12,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 
 #include <ftw.h>
@@ -204,12 +204,12 @@ static double measure_gtid_start(uint64_t missing)
 {
     struct gtid_set *have = gtid_set_new(FLAVOUR_MYSQL);
     struct errmsg em;
-    struct reader *r;
-    struct reader_event ev;
+    struct iterator *r;
+    struct iterator_event ev;
     put_state(have, gno - missing);
     uint64_t began = env_now(env);
-    int rv = reader_open_gtid(&sub, have, &r, &em);
-    while (rv == 0 && (rv = reader_next(r, &ev, &em)) == 1) {
+    int rv = iterator_open_gtid(&sub, have, &r, &em);
+    while (rv == 0 && (rv = iterator_next(r, &ev, &em)) == 1) {
         rv = 0;
         if (event_is_gtid(ev.type)) {
             break;
@@ -220,7 +220,7 @@ static double measure_gtid_start(uint64_t missing)
         fprintf(stderr, "%s\n", em.text);
         exit(1);
     }
-    reader_close(r);
+    iterator_close(r);
     gtid_set_free(have);
     return ms;
 }
@@ -228,14 +228,14 @@ static double measure_gtid_start(uint64_t missing)
 static double measure_position_start(const char *file, uint64_t position)
 {
     struct errmsg em;
-    struct reader *r;
+    struct iterator *r;
     uint64_t began = env_now(env);
-    if (reader_open_position(&sub, 0, file, position, &r, &em)) {
+    if (iterator_open_position(&sub, 0, file, position, &r, &em)) {
         fprintf(stderr, "%s\n", em.text);
         exit(1);
     }
     double ms = (double)(env_now(env) - began) / (double)ENV_MS;
-    reader_close(r);
+    iterator_close(r);
     return ms;
 }
 
@@ -279,7 +279,7 @@ static void measure_large_file(const char *dir, uint64_t mib)
     close_store();
 }
 
-/* The new process: measures memory and time of a start, and then the start of a reader. */
+/* The new process: measures memory and time of a start, and then the start of an iterator. */
 static int measure_one_start(const char *dir, const char *n)
 {
     env = env_uv_main(ENV_WARN);

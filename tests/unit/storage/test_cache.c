@@ -175,7 +175,7 @@ static bool waited(int rv)
 {
     LOCAL_STR(wanted) = mem_printf("%s/" CACHE_WANTED_DIR, w.cache_dir);
     LOCAL_NAMES(names);
-    if (!reader_may_retry(rv) || !UNIT_TRUE(++w.waits < WAITS_MAX)) {
+    if (!iterator_may_retry(rv) || !UNIT_TRUE(++w.waits < WAITS_MAX)) {
         return false;
     }
     clean_cache(w.forgets);
@@ -213,24 +213,24 @@ static void note(struct reading *reading, const uint8_t *bytes, size_t n)
 }
 
 /* Reads as a dump does: in runs, or single events, and large ones in pieces or whole. */
-static int read_next(struct reader *r, struct reading *reading)
+static int read_next(struct iterator *r, struct reading *reading)
 {
     static const bool unusual[256];
-    struct reader_run run;
-    struct reader_event ev;
+    struct iterator_run run;
+    struct iterator_event ev;
     struct errmsg em;
     int rv;
-    PATIENTLY(rv, reader_next_run(r, 1 << 20, unusual, &run, &em));
+    PATIENTLY(rv, iterator_next_run(r, 1 << 20, unusual, &run, &em));
     if (rv) {
         note(reading, run.bytes, rv > 0 ? run.n : 0);
         return rv;
     }
-    PATIENTLY(rv, reader_next(r, &ev, &em));
+    PATIENTLY(rv, iterator_next(r, &ev, &em));
     if (rv == 1 && !ev.in_pieces) {
         note(reading, ev.bytes, ev.n);
     }
     for (size_t rest = rv == 1 && ev.in_pieces ? ev.n : 0, n = 0; rest; rest -= n) {
-        PATIENTLY(rv, reader_next_piece(r, 100000, &ev.bytes, &n, &em));
+        PATIENTLY(rv, iterator_next_piece(r, 100000, &ev.bytes, &n, &em));
         if (rv) {
             return rv;
         }
@@ -247,27 +247,27 @@ static struct reading read_from(struct node *node, size_t txn, bool by_gtid, siz
     const struct history_txn *first = &w.history->txns[txn];
     LOCAL_GTIDS(have) = gtid_set_new(w.history->flavour);
     struct reading reading = {0};
-    struct reader *r, *next;
+    struct iterator *r, *next;
     struct errmsg em;
     for (size_t i = 0; i < txn; i++) {
         UNIT_TRUE(!gtid_set_add(have, &w.history->txns[i].gtid));
     }
     w.waits = 0;
     PATIENTLY(reading.rv,
-              by_gtid ? reader_open_gtid(&node->sub, have, &r, &em)
-                      : reader_open_once(&node->sub, first->file > SECOND_ERA ? 2 : 1,
-                                         binlogs[first->file]->name, first->start, &r, &em));
+              by_gtid ? iterator_open_gtid(&node->sub, have, &r, &em)
+                      : iterator_open_once(&node->sub, first->file > SECOND_ERA ? 2 : 1,
+                                           binlogs[first->file]->name, first->start, &r, &em));
     w.forgets = forgets;
     while (r) {
-        reader_cut_large(r, cut);
+        iterator_cut_large(r, cut);
         while ((reading.rv = read_next(r, &reading)) == 1) {
         }
         next = NULL;
         w.forgets = false;
-        if (reading.rv == READER_ERA_END) {
-            PATIENTLY(reading.rv, reader_open_next_once(r, &next, &em));
+        if (reading.rv == ITERATOR_ERA_END) {
+            PATIENTLY(reading.rv, iterator_open_next_once(r, &next, &em));
         }
-        reader_close(r);
+        iterator_close(r);
         r = next;
     }
     w.forgets = false;
@@ -284,7 +284,7 @@ static void check_same_as_twin(size_t txn, bool by_gtid, size_t cut, bool forget
     UNIT_UINT(got.sum, want.sum);
 }
 
-static void readers_get_what_local_files_would_give(void)
+static void iterators_get_what_local_files_would_give(void)
 {
     for (enum flavour flavour = FLAVOUR_MYSQL; flavour <= FLAVOUR_MARIADB; flavour++) {
         set_up(flavour, 1, 1);
@@ -303,8 +303,8 @@ static void readers_get_what_local_files_would_give(void)
 
 static void a_start_needs_few_blocks_and_reading_on_few_waits(void)
 {
-    struct reader_event ev;
-    struct reader *r;
+    struct iterator_event ev;
+    struct iterator *r;
     struct errmsg em;
     int rv;
     set_up(FLAVOUR_MYSQL, 1, 1);
@@ -312,12 +312,12 @@ static void a_start_needs_few_blocks_and_reading_on_few_waits(void)
     for (size_t i = 0; i + 3 < w.history->files[3]->first_txn; i++) {
         UNIT_TRUE(!gtid_set_add(have, &w.history->txns[i].gtid));
     }
-    PATIENTLY(rv, reader_open_gtid(&w.node.sub, have, &r, &em));
+    PATIENTLY(rv, iterator_open_gtid(&w.node.sub, have, &r, &em));
     UNIT_REQUIRE(rv == 0);
     do {
-        PATIENTLY(rv, reader_next(r, &ev, &em));
+        PATIENTLY(rv, iterator_next(r, &ev, &em));
     } while (rv == 1 && !event_is_gtid(ev.type));
-    reader_close(r);
+    iterator_close(r);
     UNIT_TRUE(rv == 1 && ev.start > 9 << 20 && w.blocks <= 4); /* the head, the index, the place */
     clean_cache(true);
     check_same_as_twin(0, true, 0, false);
@@ -357,7 +357,7 @@ static void a_time_is_found_in_the_archive(void)
     tear_down();
 }
 
-static void no_reader_passes_a_gap(void)
+static void no_iterator_passes_a_gap(void)
 {
     struct search_place place;
     struct errmsg em;
@@ -365,9 +365,10 @@ static void no_reader_passes_a_gap(void)
     size_t lost = w.history->files[3]->first_txn, found = w.history->files[6]->first_txn;
     for (int by_gtid = 0; by_gtid < 2; by_gtid++) {
         struct reading before = read_from(&w.node, lost - 5, by_gtid, 0, false);
-        UNIT_TRUE(before.rv == READER_PURGED && before.bytes > 0 && before.bytes < 100000);
+        UNIT_TRUE(before.rv == ITERATOR_PURGED && before.bytes > 0 && before.bytes < 100000);
         struct reading inside = read_from(&w.node, lost + 1, by_gtid, 0, false);
-        UNIT_TRUE(inside.rv == (by_gtid ? READER_PURGED : READER_UNKNOWN_FILE) && !inside.bytes);
+        UNIT_TRUE(inside.rv == (by_gtid ? ITERATOR_PURGED : ITERATOR_UNKNOWN_FILE) &&
+                  !inside.bytes);
         check_same_as_twin(found, by_gtid, 0, false);
     }
     check_same_place(lost - 5, lost - 5, false);
@@ -375,26 +376,26 @@ static void no_reader_passes_a_gap(void)
     check_same_place(found + 2, found + 2, false);
     LOCAL_GTIDS(wanted) = gtid_set_new(FLAVOUR_MYSQL);
     UNIT_TRUE(!gtid_set_add(wanted, &w.history->txns[lost].gtid));
-    UNIT_INT(search_gtids(&w.node.sub, wanted, &place, &em), READER_PURGED);
+    UNIT_INT(search_gtids(&w.node.sub, wanted, &place, &em), ITERATOR_PURGED);
     tear_down();
 }
 
-static void a_reader_stops_waiting_for_a_file_that_expires(void)
+static void an_iterator_stops_waiting_for_a_file_that_expires(void)
 {
-    struct reader_event ev;
-    struct reader *r;
+    struct iterator_event ev;
+    struct iterator *r;
     struct errmsg em;
     int rv;
     set_up(FLAVOUR_MYSQL, 1, 1);
-    PATIENTLY(rv, reader_open_position(&w.node.sub, 1, binlogs[2]->name, 4, &r, &em));
+    PATIENTLY(rv, iterator_open_position(&w.node.sub, 1, binlogs[2]->name, 4, &r, &em));
     UNIT_REQUIRE(rv == 0);
     store_purge(w.node.store, ++w.node.index, 2, binlogs[FILES - 1]->name,
                 (struct filelist_kept){.n = 2});
     test_env_run(w.loop);
-    while ((rv = reader_next(r, &ev, &em)) == 1) {
+    while ((rv = iterator_next(r, &ev, &em)) == 1) {
     }
-    UNIT_INT(rv, READER_PURGED);
-    reader_close(r);
+    UNIT_INT(rv, ITERATOR_PURGED);
+    iterator_close(r);
     tear_down();
 }
 
@@ -419,8 +420,8 @@ static void invalid_requests_are_refused(void)
     UNIT_TRUE(request.era == 3 && request.block == 6 && request.count == 2);
 }
 
-UNIT_MAIN("cache", UNIT_TEST(readers_get_what_local_files_would_give),
+UNIT_MAIN("cache", UNIT_TEST(iterators_get_what_local_files_would_give),
           UNIT_TEST(a_start_needs_few_blocks_and_reading_on_few_waits),
-          UNIT_TEST(a_time_is_found_in_the_archive), UNIT_TEST(no_reader_passes_a_gap),
-          UNIT_TEST(a_reader_stops_waiting_for_a_file_that_expires),
+          UNIT_TEST(a_time_is_found_in_the_archive), UNIT_TEST(no_iterator_passes_a_gap),
+          UNIT_TEST(an_iterator_stops_waiting_for_a_file_that_expires),
           UNIT_TEST(invalid_requests_are_refused))

@@ -1,6 +1,6 @@
 /* test_index.c: the index of a file depends only on the file's bytes, and not on how they
- * arrived. Readers that start with an index return the same transactions as readers that read
- * the whole file. A damaged index never makes a reader start at a wrong place. */
+ * arrived. Iterators that start with an index return the same transactions as iterators that read
+ * the whole file. A damaged index never makes an iterator start at a wrong place. */
 #include "storage/index.h"
 
 #include "protocol/base/crc.h"
@@ -8,7 +8,7 @@
 #include "protocol/binlog/pattern.h"
 #include "protocol/binlog/query.h"
 #include "protocol/binlog/table_map.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/verify.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 static const struct store_options fine = {.index_step = 1, .index_block = 1024, .walk_max = 1};
-/* with these sizes, readers never use an index */
+/* with these sizes, iterators never use an index */
 static const struct store_options coarse = {.index_step = 1 << 30, .walk_max = 1 << 30};
 
 static uint64_t random_state;
@@ -142,18 +142,18 @@ static void whatever_pieces_come_the_index_is_the_same(void)
     }
 }
 
-/* ---- starts of readers ---- */
+/* ---- starts of iterators ---- */
 
 /* Reads to the end. *crc is a checksum of all events in transactions, and *n the number of all
- * events. Returns the last result of the reader. */
-static int sum_of(struct reader *r, uint32_t *crc, unsigned *n)
+ * events. Returns the last result of the iterator. */
+static int sum_of(struct iterator *r, uint32_t *crc, unsigned *n)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     int rv;
     bool inside = false;
     *crc = 0;
     *n = 0;
-    while ((rv = reader_next(r, &ev, NULL)) == 1) {
+    while ((rv = iterator_next(r, &ev, NULL)) == 1) {
         inside = inside || event_is_gtid(ev.type);
         if (inside) {
             *crc = crc32c_of(*crc, ev.bytes, ev.n);
@@ -183,7 +183,7 @@ static struct gtid_set *having(const struct binlog *b, size_t n)
     return sent;
 }
 
-/* Starts readers at every place, with an index that has an entry for each transaction, and
+/* Starts iterators at every place, with an index that has an entry for each transaction, and
  * without an index. Both must return the same transactions. */
 static void same_starts(const char *dir, unsigned first, const char *name)
 {
@@ -196,35 +196,35 @@ static void same_starts(const char *dir, unsigned first, const char *name)
     bool right = true;
     for (size_t n = 0; n <= b->n_txns && right; n++) {
         struct gtid_set *have = having(b, n);
-        struct reader *x = NULL, *y = NULL;
+        struct iterator *x = NULL, *y = NULL;
         uint32_t x_crc, y_crc;
         unsigned x_n, y_n;
-        right = reader_open_gtid(&with.sub, have, &x, NULL) == 0 &&
-                reader_open_gtid(&without.sub, have, &y, NULL) == 0;
+        right = iterator_open_gtid(&with.sub, have, &x, NULL) == 0 &&
+                iterator_open_gtid(&without.sub, have, &y, NULL) == 0;
         UNIT_REQUIRE(right);
         right = sum_of(x, &x_crc, &x_n) == 0 && sum_of(y, &y_crc, &y_n) == 0 && x_crc == y_crc &&
                 x_n <= y_n; /* the index also skips the events between skipped transactions */
         if (!right) {
             fprintf(stderr, "%s: with the first %zu of %zu\n", dir, n, b->n_txns);
         }
-        reader_close(x);
-        reader_close(y);
+        iterator_close(x);
+        iterator_close(y);
         gtid_set_free(have);
     }
     for (size_t i = 0; i < b->n_events && right; i++) {
-        struct reader *x = NULL, *y = NULL;
+        struct iterator *x = NULL, *y = NULL;
         uint32_t x_crc, y_crc;
         unsigned x_n, y_n;
         uint64_t at = b->events[i].start;
-        right = reader_open_position(&with.sub, 1, b->name, at, &x, NULL) == 0 &&
-                reader_open_position(&without.sub, 1, b->name, at, &y, NULL) == 0;
+        right = iterator_open_position(&with.sub, 1, b->name, at, &x, NULL) == 0 &&
+                iterator_open_position(&without.sub, 1, b->name, at, &y, NULL) == 0;
         UNIT_REQUIRE(right);
         right = sum_of(x, &x_crc, &x_n) == 0 && sum_of(y, &y_crc, &y_n) == 0 && x_crc == y_crc &&
                 x_n == y_n;
-        reader_close(x);
-        reader_close(y);
-        right = right && reader_open_position(&with.sub, 1, b->name, at + 1, &x, NULL) ==
-                             READER_BAD_POSITION;
+        iterator_close(x);
+        iterator_close(y);
+        right = right && iterator_open_position(&with.sub, 1, b->name, at + 1, &x, NULL) ==
+                             ITERATOR_BAD_POSITION;
     }
     UNIT_TRUE(right);
     UNIT_TRUE(b->n_txns > 2);
@@ -251,42 +251,42 @@ static void flip(const char *path, uint64_t at, int with)
     fclose(file);
 }
 
-/* A reader that starts in the middle of a file must not read what is before. To show this, the
+/* An iterator that starts in the middle of a file must not read what is before. To show this, the
  * test damages an event before the starting point. */
 static void what_is_passed_over_is_not_read(void)
 {
     static const char *const dirs[] = {"mysql-9.7-all-events", "mariadb-10.11-all-events"};
     for (unsigned i = 0; i < 2; i++) {
         struct fix f;
-        struct reader *r = NULL;
-        struct reader_event ev;
+        struct iterator *r = NULL;
+        struct iterator_event ev;
         open_fix(&f, i ? "unread-mariadb" : "unread-mysql", &fine, dirs[i], 1);
         const struct binlog *b = f.b[0];
         char *path = mem_printf("%s/binlog/1/%s", f.dir, b->name);
         size_t n = b->n_txns - 3;
         /* Damage the length field of the event after the fifth transaction. */
         flip(path, b->txns[4].end + 9, 0x40);
-        UNIT_INT(reader_open_position(&f.sub, 1, b->name, 4, &r, NULL), 0);
+        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, 4, &r, NULL), 0);
         int rv = 1;
         while (rv == 1) {
-            rv = reader_next(r, &ev, NULL);
+            rv = iterator_next(r, &ev, NULL);
         }
-        UNIT_INT(rv, READER_CORRUPT);
-        reader_close(r);
-        UNIT_INT(reader_open_position(&f.sub, 1, b->name, b->txns[n].end, &r, NULL), 0);
-        UNIT_INT(reader_next(r, &ev, NULL), 1);
+        UNIT_INT(rv, ITERATOR_CORRUPT);
+        iterator_close(r);
+        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, b->txns[n].end, &r, NULL), 0);
+        UNIT_INT(iterator_next(r, &ev, NULL), 1);
         UNIT_UINT(ev.start, b->txns[n].end);
-        reader_close(r);
+        iterator_close(r);
         struct gtid_set *have = having(b, n);
-        UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), 0);
+        UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
         bool skipped = false;
-        while ((rv = reader_next(r, &ev, NULL)) == 1 && !event_is_gtid(ev.type)) {
+        while ((rv = iterator_next(r, &ev, NULL)) == 1 && !event_is_gtid(ev.type)) {
             skipped = skipped || ev.skipped;
         }
         UNIT_INT(rv, 1);
         UNIT_UINT(ev.start, b->txns[n - 1].end);
         UNIT_TRUE(skipped || ev.skipped);
-        reader_close(r);
+        iterator_close(r);
         gtid_set_free(have);
         mem_free(path);
         close_fix(&f);
@@ -295,34 +295,34 @@ static void what_is_passed_over_is_not_read(void)
 
 /* ---- damage ---- */
 
-/* Starts one reader by GTID and one by position, after the first n transactions. Both must
+/* Starts one iterator by GTID and one by position, after the first n transactions. Both must
  * return the right events, either at once or after the index was made again. `waits` counts the
  * starts by GTID that had to wait for the index. */
 static bool starts_right(struct fix *f, size_t n, uint32_t want, unsigned *waits)
 {
     const struct binlog *b = f->b[0];
     struct gtid_set *have = having(b, n);
-    struct reader *r = NULL;
+    struct iterator *r = NULL;
     uint32_t crc = 0;
     unsigned events;
-    int rv = reader_open_gtid(&f->sub, have, &r, NULL);
-    if (rv == READER_WAITS) {
+    int rv = iterator_open_gtid(&f->sub, have, &r, NULL);
+    if (rv == ITERATOR_WAITS) {
         unsigned before = f->changes;
         ++*waits;
         test_env_run(f->loop);
-        rv = f->changes > before ? reader_open_gtid(&f->sub, have, &r, NULL) : rv;
+        rv = f->changes > before ? iterator_open_gtid(&f->sub, have, &r, NULL) : rv;
     }
     gtid_set_free(have);
     bool right = rv == 0 && sum_of(r, &crc, &events) == 0 && crc == want;
-    reader_close(rv == 0 ? r : NULL);
+    iterator_close(rv == 0 ? r : NULL);
     uint64_t at = b->txns[n - 1].end;
-    rv = right ? reader_open_position(&f->sub, 1, b->name, at, &r, NULL) : rv;
-    if (rv == READER_WAITS) {
+    rv = right ? iterator_open_position(&f->sub, 1, b->name, at, &r, NULL) : rv;
+    if (rv == ITERATOR_WAITS) {
         test_env_run(f->loop);
-        rv = reader_open_position(&f->sub, 1, b->name, at, &r, NULL);
+        rv = iterator_open_position(&f->sub, 1, b->name, at, &r, NULL);
     }
     right = right && rv == 0 && sum_of(r, &crc, &events) == 0 && crc == want;
-    reader_close(rv == 0 ? r : NULL);
+    iterator_close(rv == 0 ? r : NULL);
     return right;
 }
 
@@ -384,7 +384,7 @@ static void no_flipped_bit_makes_a_start_wrong(void)
 }
 
 /* All checksums of an index can be correct, and it can still belong to another history that had
- * a file of the same name. Readers must not use it. */
+ * a file of the same name. Iterators must not use it. */
 static void an_index_of_other_bytes_is_not_used(void)
 {
     struct fix f;
@@ -424,30 +424,30 @@ static void an_index_of_other_bytes_is_not_used(void)
     close_fix(&f);
 }
 
-/* A damaged file gets no index. Its readers read up to the damage and then report it. */
+/* A damaged file gets no index. Its iterators read up to the damage and then report it. */
 static void a_damaged_file_gets_no_index(void)
 {
     struct fix f;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     open_fix(&f, "damaged", &fine, "mysql-9.7-all-events", 3);
     char *path = mem_printf("%s/binlog/1/%s", f.dir, f.b[0]->name);
     struct gtid_set *have = having(f.b[0], 1);
     flip(path, f.b[0]->txns[6].end + 30, 1);
     UNIT_REQUIRE(unlink(f.path) == 0);
-    UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), READER_WAITS);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), ITERATOR_WAITS);
     test_env_run(f.loop);
     UNIT_INT(access(f.path, F_OK), -1);
-    UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), 0);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
     int rv = 1;
     uint64_t end = 0;
     while (rv == 1) {
-        rv = reader_next(r, &ev, NULL);
+        rv = iterator_next(r, &ev, NULL);
         end = rv == 1 ? ev.end : end;
     }
-    UNIT_INT(rv, READER_CORRUPT);
+    UNIT_INT(rv, ITERATOR_CORRUPT);
     UNIT_UINT(end, f.b[0]->txns[6].end);
-    reader_close(r);
+    iterator_close(r);
     gtid_set_free(have);
     mem_free(path);
     close_fix(&f);
@@ -808,7 +808,7 @@ static bool state_is(struct fix *f, const struct binlog *b, uint64_t at,
 {
     struct gtid_set *got;
     struct errmsg em = {""};
-    if (reader_gtids_at(&f->sub, b->name, at, &got, &em)) {
+    if (iterator_gtids_at(&f->sub, b->name, at, &got, &em)) {
         fprintf(stderr, "%s %llu: %s\n", b->name, (unsigned long long)at, em.text);
         return false;
     }
@@ -839,10 +839,11 @@ static void the_state_at_each_place_is_known(void)
             }
         }
         UNIT_TRUE(right && state_is(&f, b, b->n, want));
-        UNIT_INT(reader_gtids_at(&f.sub, b->name, b->events[3].start + 1, &none, NULL),
-                 READER_BAD_POSITION);
-        UNIT_INT(reader_gtids_at(&f.sub, b->name, b->n + 1, &none, NULL), READER_BEYOND);
-        UNIT_INT(reader_gtids_at(&f.sub, "mysql-bin.000099", 4, &none, NULL), READER_UNKNOWN_FILE);
+        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->events[3].start + 1, &none, NULL),
+                 ITERATOR_BAD_POSITION);
+        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->n + 1, &none, NULL), ITERATOR_BEYOND);
+        UNIT_INT(iterator_gtids_at(&f.sub, "mysql-bin.000099", 4, &none, NULL),
+                 ITERATOR_UNKNOWN_FILE);
         UNIT_TRUE(none == NULL);
         gtid_set_free(want);
         close_fix(&f);
@@ -879,23 +880,23 @@ static bool may_need_event(const struct event_format *format, const uint8_t *eve
 static size_t search_tables(struct fix *f, const char *patterns)
 {
     const struct binlog *b = f->b[0];
-    struct reader *r;
-    struct reader_event ev;
+    struct iterator *r;
+    struct iterator_event ev;
     size_t left_out = 0, n;
     const uint8_t *fde;
-    UNIT_INT(reader_open_once(&f->sub, 1, b->name, STORE_MAGIC, &r, NULL), 0);
+    UNIT_INT(iterator_open_once(&f->sub, 1, b->name, STORE_MAGIC, &r, NULL), 0);
     for (size_t i = 0; i < b->n_events; i++) {
-        (void)reader_skip_other_tables(r, patterns);
-        UNIT_INT(reader_next(r, &ev, NULL), 1);
+        (void)iterator_skip_other_tables(r, patterns);
+        UNIT_INT(iterator_next(r, &ev, NULL), 1);
         UNIT_TRUE(ev.skipped == (ev.start != b->events[i].start));
         for (; i < b->n_events && b->events[i].start != ev.start; i++, left_out++) {
             const struct binlog_event *e = &b->events[i];
-            UNIT_TRUE(!may_need_event(reader_format(r, &fde, &n), b->bytes + e->start,
+            UNIT_TRUE(!may_need_event(iterator_format(r, &fde, &n), b->bytes + e->start,
                                       e->end - e->start, patterns));
         }
         UNIT_TRUE(!ev.skipped || (b->events[i - 1].boundary && ev.skipped_end == ev.start));
     }
-    reader_close(r);
+    iterator_close(r);
     return left_out;
 }
 

@@ -1,5 +1,5 @@
 /* test_install: files that were fetched from another member replace the files of this node, with
- * their indexes. If that is interrupted, the next start completes it. Readers continue in a file
+ * their indexes. If that is interrupted, the next start completes it. Iterators continue in a file
  * that has grown, or get an error if the file that they need is gone. */
 #include "storage/install.h"
 
@@ -7,7 +7,7 @@
 #include "protocol/base/mem.h"
 #include "storage/filelist.h"
 #include "storage/scan.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
@@ -411,7 +411,7 @@ static void with_its_index_a_file_is_not_read(void)
         UNIT_INT(put_fetched(loop, dir, PART, NULL), 0);
         UNIT_INT(with ? put_indexes(loop, dir, NULL) : 0, 0);
         char *path = install_path(dir, binlog_era(NEWEST), files[NEWEST]->name);
-        /* Damage the file. The next reader has to notice it. */
+        /* Damage the file. The next iterator has to notice it. */
         uint64_t at = files[NEWEST]->events[3].start + 25;
         uint8_t wrong = (uint8_t)~files[NEWEST]->bytes[at];
         UNIT_REQUIRE(env_open(loop, path, ENV_WRITE, &f, NULL) == 0 &&
@@ -471,7 +471,7 @@ static void what_is_not_fetched_now_is_removed(void)
     binlog_free_all(files, N);
 }
 
-/* ---- readers ---- */
+/* ---- iterators ---- */
 
 struct fix {
     struct env *loop, *worker;
@@ -532,12 +532,12 @@ static void put_in_place(struct fix *f, size_t first)
 
 /* Reads all visible events and adds their sizes to *bytes. *same becomes false if an event has
  * other bytes than its file. */
-static int read_all(struct reader *r, uint64_t *bytes, bool *same)
+static int read_all(struct iterator *r, uint64_t *bytes, bool *same)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em;
     int rv;
-    while ((rv = reader_next(r, &ev, &em)) == 1) {
+    while ((rv = iterator_next(r, &ev, &em)) == 1) {
         *bytes += ev.n;
         bool found = false;
         for (size_t i = 0; i < N; i++) {
@@ -550,23 +550,23 @@ static int read_all(struct reader *r, uint64_t *bytes, bool *same)
     return rv;
 }
 
-static void a_reader_goes_on_in_the_file_that_has_grown(void)
+static void an_iterator_goes_on_in_the_file_that_has_grown(void)
 {
     struct fix f;
-    struct reader *by_position, *by_gtid;
+    struct iterator *by_position, *by_gtid;
     struct errmsg em;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     uint64_t bytes = 0, of_gtid = 0;
     bool same = true;
-    open_fix(&f, "install-reader");
-    UNIT_REQUIRE(reader_open_position(&f.sub, 1, files[1]->name, 4, &by_position, &em) == 0);
-    UNIT_REQUIRE(reader_open_gtid(&f.sub, none, &by_gtid, &em) == 0);
+    open_fix(&f, "install-iterator");
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 1, files[1]->name, 4, &by_position, &em) == 0);
+    UNIT_REQUIRE(iterator_open_gtid(&f.sub, none, &by_gtid, &em) == 0);
     UNIT_INT(read_all(by_position, &bytes, &same), 0);
     UNIT_UINT(bytes, files[1]->n - 4 + binlog_boundary(files[PART], middle(files[PART])) - 4);
     UNIT_INT(read_all(by_gtid, &of_gtid, &same), 0);
     put_in_place(&f, 1);
     /* The file is complete now, and it is the last one of its era. */
-    UNIT_INT(read_all(by_position, &bytes, &same), READER_ERA_END);
+    UNIT_INT(read_all(by_position, &bytes, &same), ITERATOR_ERA_END);
     UNIT_UINT(bytes, files[1]->n - 4 + files[PART]->n - 4);
     uint64_t before = of_gtid;
     UNIT_INT(read_all(by_gtid, &of_gtid, &same), 0);
@@ -580,28 +580,28 @@ static void a_reader_goes_on_in_the_file_that_has_grown(void)
     test_env_run(f.loop);
     UNIT_INT(read_all(by_gtid, &of_gtid, &same), 0);
     UNIT_TRUE(same);
-    reader_close(by_position);
-    reader_close(by_gtid);
+    iterator_close(by_position);
+    iterator_close(by_gtid);
     gtid_set_free(none);
     close_fix(&f);
 }
 
-/* The other members purged the reader's file before this node had all of it. The next file does
- * not continue where the reader is, so the reader must get an error. */
-static void a_reader_whose_file_is_gone_is_told(void)
+/* The other members purged the iterator's file before this node had all of it. The next file does
+ * not continue where the iterator is, so the iterator must get an error. */
+static void an_iterator_whose_file_is_gone_is_told(void)
 {
     struct fix f;
-    struct reader *r;
+    struct iterator *r;
     struct errmsg em;
     uint64_t bytes = 0;
     bool same = true;
     open_fix(&f, "install-gone");
-    UNIT_REQUIRE(reader_open_position(&f.sub, 1, files[PART]->name, 4, &r, &em) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 1, files[PART]->name, 4, &r, &em) == 0);
     UNIT_INT(read_all(r, &bytes, &same), 0);
     put_in_place(&f, 3);
-    UNIT_INT(read_all(r, &bytes, &same), READER_PURGED);
+    UNIT_INT(read_all(r, &bytes, &same), ITERATOR_PURGED);
     UNIT_TRUE(same);
-    reader_close(r);
+    iterator_close(r);
     close_fix(&f);
 }
 
@@ -632,6 +632,6 @@ UNIT_MAIN("install", UNIT_TEST(a_crash_anywhere_is_mended),
           UNIT_TEST(a_damaged_checkpoint_says_what_to_do),
           UNIT_TEST(with_its_index_a_file_is_not_read),
           UNIT_TEST(what_is_not_fetched_now_is_removed),
-          UNIT_TEST(a_reader_goes_on_in_the_file_that_has_grown),
-          UNIT_TEST(a_reader_whose_file_is_gone_is_told),
+          UNIT_TEST(an_iterator_goes_on_in_the_file_that_has_grown),
+          UNIT_TEST(an_iterator_whose_file_is_gone_is_told),
           UNIT_TEST(without_a_history_the_old_files_go))

@@ -1,12 +1,12 @@
 /* test_purge: a purge removes the oldest files and nothing else. If it is interrupted, the next
- * start completes it. A reader that has a purged file open can read it to its end. Later readers
- * get an error. */
+ * start completes it. An iterator that has a purged file open can read it to its end. Later
+ * iterators get an error. */
 #include "storage/store.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "storage/filelist.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "tests/unit/storage/binlogs.h"
 #include "tests/unit/storage/env_test.h"
 #include "tests/unit/storage/lives.h"
@@ -105,7 +105,7 @@ static void a_failed_call_is_said_and_mended(void)
     binlog_free_all(files, N);
 }
 
-/* ---- readers ---- */
+/* ---- iterators ---- */
 
 struct fix {
     struct env *loop, *worker;
@@ -161,97 +161,97 @@ static void purge_to(struct fix *f, size_t file)
 }
 
 /* Reads to the end of the file `name`; *shown is the number of its events. Returns the last
- * result of the reader. */
-static int read_to_end_of(struct reader *r, const char *name, unsigned *shown)
+ * result of the iterator. */
+static int read_to_end_of(struct iterator *r, const char *name, unsigned *shown)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em;
     int rv;
     *shown = 0;
-    while ((rv = reader_next(r, &ev, &em)) == 1 && strcmp(ev.file, name) == 0) {
+    while ((rv = iterator_next(r, &ev, &em)) == 1 && strcmp(ev.file, name) == 0) {
         ++*shown;
     }
     return rv;
 }
 
-/* A reader can read its purged file to the end. Then it gets an error, unless the next file is
+/* An iterator can read its purged file to the end. Then it gets an error, unless the next file is
  * still there. */
-static void a_reader_of_a_purged_file_reads_on(void)
+static void an_iterator_of_a_purged_file_reads_on(void)
 {
     struct fix f;
-    struct reader *whole, *last, *empty;
+    struct iterator *whole, *last, *empty;
     struct errmsg em;
     unsigned shown;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "reads-on", 3);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 1, files[0]->name, 4, &whole, &em) == 0);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 1, files[1]->name, 4, &last, &em) == 0);
-    UNIT_REQUIRE(reader_open_gtid(&f.sub, none, &empty, &em) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 1, files[0]->name, 4, &whole, &em) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 1, files[1]->name, 4, &last, &em) == 0);
+    UNIT_REQUIRE(iterator_open_gtid(&f.sub, none, &empty, &em) == 0);
     purge_to(&f, 2);
-    UNIT_INT(read_to_end_of(whole, files[0]->name, &shown), READER_PURGED);
+    UNIT_INT(read_to_end_of(whole, files[0]->name, &shown), ITERATOR_PURGED);
     UNIT_UINT(shown, files[0]->n_events);
-    UNIT_INT(read_to_end_of(empty, files[0]->name, &shown), READER_PURGED);
+    UNIT_INT(read_to_end_of(empty, files[0]->name, &shown), ITERATOR_PURGED);
     UNIT_UINT(shown, files[0]->n_events);
     UNIT_INT(read_to_end_of(last, files[1]->name, &shown), 1); /* the next file is still there */
     UNIT_UINT(shown, files[1]->n_events);
-    reader_close(whole);
-    reader_close(last);
-    reader_close(empty);
+    iterator_close(whole);
+    iterator_close(last);
+    iterator_close(empty);
     gtid_set_free(none);
     close_fix(&f);
 }
 
-/* A reader that starts after the purge cannot begin in a purged file. */
+/* An iterator that starts after the purge cannot begin in a purged file. */
 static void a_start_in_a_purged_file_is_refused(void)
 {
     struct fix f;
-    struct reader *r = NULL, *at_end;
+    struct iterator *r = NULL, *at_end;
     struct errmsg em;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     uint64_t era, offset;
     const char *file;
     unsigned shown;
     open_fix(&f, "refused", 6);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 1, files[0]->name, files[0]->n, &at_end, &em) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 1, files[0]->name, files[0]->n, &at_end, &em) == 0);
     purge_to(&f, 4);
-    UNIT_INT(reader_open_position(&f.sub, 1, files[0]->name, 4, &r, &em), READER_UNKNOWN_FILE);
-    UNIT_INT(read_to_end_of(at_end, "", &shown), READER_PURGED);
-    reader_close(at_end);
+    UNIT_INT(iterator_open_position(&f.sub, 1, files[0]->name, 4, &r, &em), ITERATOR_UNKNOWN_FILE);
+    UNIT_INT(read_to_end_of(at_end, "", &shown), ITERATOR_PURGED);
+    iterator_close(at_end);
     UNIT_UINT(f.sub.fileset->first, 5);
     UNIT_UINT(f.sub.fileset->n, 2);
     purge_to(&f, 5);
-    UNIT_INT(reader_open_position(&f.sub, 2, files[4]->name, 4, &r, &em), READER_UNKNOWN_FILE);
-    UNIT_INT(reader_open_gtid(&f.sub, none, &r, &em), READER_PURGED);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 0, "", 4, &r, &em) == 0);
-    reader_where(r, &era, &file, &offset);
+    UNIT_INT(iterator_open_position(&f.sub, 2, files[4]->name, 4, &r, &em), ITERATOR_UNKNOWN_FILE);
+    UNIT_INT(iterator_open_gtid(&f.sub, none, &r, &em), ITERATOR_PURGED);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "", 4, &r, &em) == 0);
+    iterator_where(r, &era, &file, &offset);
     UNIT_TRUE(era == 2 && strcmp(file, files[5]->name) == 0);
-    reader_close(r);
-    UNIT_REQUIRE(reader_open_gtid(&f.sub, files[5]->state_before, &r, &em) == 0);
-    reader_close(r);
+    iterator_close(r);
+    UNIT_REQUIRE(iterator_open_gtid(&f.sub, files[5]->state_before, &r, &em) == 0);
+    iterator_close(r);
     gtid_set_free(none);
     close_fix(&f);
 }
 
-/* The new file set is posted to the readers before a file is removed. If a reader with an older
- * file set does not find a file, it looks for the new file set and does not report damage. */
+/* The new file set is posted to the iterators before a file is removed. If an iterator with an
+ * older file set does not find a file, it looks for the new file set and does not report damage. */
 static void a_purge_between_two_looks_is_no_damage(void)
 {
     struct fix f;
-    struct reader *r = NULL;
+    struct iterator *r = NULL;
     struct errmsg em;
     bool refused = false;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "two-looks", 3);
     store_purge(f.store, ++f.index, 1, files[2]->name, (struct filelist_kept){0});
-    do { /* after each message, try to start readers */
-        int rv = reader_open_position(&f.sub, 1, files[0]->name, 4, &r, &em);
-        UNIT_TRUE(refused ? rv == READER_UNKNOWN_FILE : rv == 0 || rv == READER_UNKNOWN_FILE);
-        reader_close(r);
+    do { /* after each message, try to start iterators */
+        int rv = iterator_open_position(&f.sub, 1, files[0]->name, 4, &r, &em);
+        UNIT_TRUE(refused ? rv == ITERATOR_UNKNOWN_FILE : rv == 0 || rv == ITERATOR_UNKNOWN_FILE);
+        iterator_close(r);
         r = NULL;
         refused = refused || rv;
-        rv = reader_open_gtid(&f.sub, none, &r, &em);
-        UNIT_INT(rv, refused ? READER_PURGED : 0);
-        reader_close(r);
+        rv = iterator_open_gtid(&f.sub, none, &r, &em);
+        UNIT_INT(rv, refused ? ITERATOR_PURGED : 0);
+        iterator_close(r);
         r = NULL;
     } while (test_env_step(f.loop));
     UNIT_TRUE(refused);
@@ -259,24 +259,24 @@ static void a_purge_between_two_looks_is_no_damage(void)
     close_fix(&f);
 }
 
-/* A reader finds a damaged file, but the file is purged before the report arrives. Then no
+/* An iterator finds a damaged file, but the file is purged before the report arrives. Then no
  * damage is listed. */
 static void damage_of_a_purged_file_is_no_news(void)
 {
     struct fix f;
-    struct reader *r = NULL;
+    struct iterator *r = NULL;
     struct errmsg em;
     const struct store_damage *damages;
     open_fix(&f, "no-news", 3);
     char *path = mem_printf("%s/binlog/1/%s", f.dir, files[0]->name);
     UNIT_INT(unlink(path), 0);
-    UNIT_INT(reader_open_position(&f.sub, 1, files[0]->name, 4, &r, &em), READER_CORRUPT);
+    UNIT_INT(iterator_open_position(&f.sub, 1, files[0]->name, 4, &r, &em), ITERATOR_CORRUPT);
     purge_to(&f, 1);
     UNIT_UINT(store_damages(f.store, &damages), 0);
     mem_free(path);
     path = mem_printf("%s/binlog/1/%s", f.dir, files[1]->name);
     UNIT_INT(unlink(path), 0);
-    UNIT_INT(reader_open_position(&f.sub, 1, files[1]->name, 4, &r, &em), READER_CORRUPT);
+    UNIT_INT(iterator_open_position(&f.sub, 1, files[1]->name, 4, &r, &em), ITERATOR_CORRUPT);
     test_env_run(f.loop);
     UNIT_UINT(store_damages(f.store, &damages), 1); /* the second file was not purged */
     mem_free(path);
@@ -386,7 +386,7 @@ static void old_files_are_found(void)
 UNIT_MAIN("purge", UNIT_TEST(a_crash_anywhere_is_mended),
           UNIT_TEST(a_crash_is_mended_with_an_archive_too),
           UNIT_TEST(a_failed_call_is_said_and_mended),
-          UNIT_TEST(a_reader_of_a_purged_file_reads_on),
+          UNIT_TEST(an_iterator_of_a_purged_file_reads_on),
           UNIT_TEST(a_start_in_a_purged_file_is_refused),
           UNIT_TEST(a_purge_between_two_looks_is_no_damage),
           UNIT_TEST(damage_of_a_purged_file_is_no_news), UNIT_TEST(a_name_may_come_again),

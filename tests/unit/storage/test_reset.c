@@ -1,7 +1,7 @@
 /* test_reset: a reset moves all files away. No byte is lost, whichever call fails and wherever
- * the process ends. The new history begins without GTIDs, and readers of the old files get an
+ * the process ends. The new history begins without GTIDs, and iterators of the old files get an
  * error. */
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 
 #include "protocol/base/crc.h"
@@ -183,7 +183,7 @@ static void a_damaged_note_stops_the_start(void)
     mem_free(dir);
 }
 
-/* ---- readers ---- */
+/* ---- iterators ---- */
 
 static void changed(struct store_sub *sub)
 {
@@ -195,53 +195,54 @@ static void left(struct store_sub *sub)
     *(bool *)sub->owner = true;
 }
 
-static int read_all(struct reader *r, uint64_t *bytes)
+static int read_all(struct iterator *r, uint64_t *bytes)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     int rv;
-    while ((rv = reader_next(r, &ev, NULL)) == 1) {
+    while ((rv = iterator_next(r, &ev, NULL)) == 1) {
         *bytes += ev.n;
     }
     return rv;
 }
 
-static void readers_are_told(void)
+static void iterators_are_told(void)
 {
     load_files();
-    char *dir = binlog_dir("readers");
+    char *dir = binlog_dir("iterators");
     struct env *loop = test_env_new(unit_seed()), *worker = test_env_worker(loop, "serve0");
     struct store *store = binlog_store(loop, dir);
     bool gone = false;
     uint64_t index = 0, bytes = 0, era;
     const char *name;
     struct store_sub sub = {.owner = &gone};
-    struct reader *by_position, *by_gtid, *none;
+    struct iterator *by_position, *by_gtid, *none;
     store_subscribe(store, &sub, worker, changed);
     put(loop, store, 0, 1, &index);
     put(loop, store, 1, 2, &index);
-    UNIT_REQUIRE(reader_open_position(&sub, 2, files[1]->name, 4, &by_position, NULL) == 0);
-    UNIT_REQUIRE(reader_open_gtid(&sub, files[1]->state_before, &by_gtid, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_position(&sub, 2, files[1]->name, 4, &by_position, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_gtid(&sub, files[1]->state_before, &by_gtid, NULL) == 0);
     store_reset(store, ++index, "kept");
     test_env_run(loop);
-    /* The reader's file is still open, so this is not an error. */
+    /* The iterator's file is still open, so this is not an error. */
     UNIT_INT(read_all(by_position, &bytes), 0);
     UNIT_UINT(bytes, 0); /* but nothing is visible any more */
-    UNIT_INT(reader_open_position(&sub, 0, files[1]->name, 4, &none, NULL), READER_NOT_YET);
-    UNIT_INT(reader_open_gtid(&sub, files[1]->state_before, &none, NULL), READER_NOT_YET);
+    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, NULL), ITERATOR_NOT_YET);
+    UNIT_INT(iterator_open_gtid(&sub, files[1]->state_before, &none, NULL), ITERATOR_NOT_YET);
     put(loop, store, 0, 3, &index);
     /* The new history does not continue the old one. */
-    UNIT_INT(read_all(by_position, &bytes), READER_PURGED);
-    UNIT_INT(read_all(by_gtid, &bytes), READER_PURGED);
-    reader_where(by_position, &era, &name, &bytes);
+    UNIT_INT(read_all(by_position, &bytes), ITERATOR_PURGED);
+    UNIT_INT(read_all(by_gtid, &bytes), ITERATOR_PURGED);
+    iterator_where(by_position, &era, &name, &bytes);
     UNIT_UINT(era, 2);
     UNIT_UINT(bytes, files[1]->n);
-    UNIT_INT(reader_open_position(&sub, 0, files[1]->name, 4, &none, NULL), READER_UNKNOWN_FILE);
-    UNIT_REQUIRE(reader_open_position(&sub, 0, files[0]->name, 4, &none, NULL) == 0);
-    reader_where(none, &era, &name, &bytes);
+    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, NULL),
+             ITERATOR_UNKNOWN_FILE);
+    UNIT_REQUIRE(iterator_open_position(&sub, 0, files[0]->name, 4, &none, NULL) == 0);
+    iterator_where(none, &era, &name, &bytes);
     UNIT_UINT(era, 3);
-    reader_close(none);
-    reader_close(by_position);
-    reader_close(by_gtid);
+    iterator_close(none);
+    iterator_close(by_position);
+    iterator_close(by_gtid);
     store_unsubscribe(&sub, left);
     test_env_run(loop);
     UNIT_TRUE(gone);
@@ -252,7 +253,7 @@ static void readers_are_told(void)
     free_files();
 }
 
-/* A binlog file that disappears without a purge is damage. The reader reports it, and the store
+/* A binlog file that disappears without a purge is damage. The iterator reports it, and the store
  * lists it. */
 static void a_file_that_is_missing_is_damage(void)
 {
@@ -264,14 +265,14 @@ static void a_file_that_is_missing_is_damage(void)
     uint64_t index = 0;
     struct errmsg em;
     struct store_sub sub = {.owner = &gone};
-    struct reader *r;
+    struct iterator *r;
     const struct store_damage *damages;
     store_subscribe(store, &sub, worker, changed);
     put(loop, store, 0, 1, &index);
     put(loop, store, 1, 1, &index);
     char *path = mem_printf("%s/binlog/1/%s", dir, files[0]->name);
     UNIT_INT(unlink(path), 0);
-    UNIT_INT(reader_open_position(&sub, 1, files[0]->name, 4, &r, &em), READER_CORRUPT);
+    UNIT_INT(iterator_open_position(&sub, 1, files[0]->name, 4, &r, &em), ITERATOR_CORRUPT);
     UNIT_TRUE(strstr(em.text, "a binlog file is missing") && strstr(em.text, path));
     test_env_run(loop);
     UNIT_UINT(store_damages(store, &damages), 1);
@@ -306,5 +307,5 @@ static void names_to_keep_files_under(void)
 
 UNIT_MAIN("reset", UNIT_TEST(files_are_put_away), UNIT_TEST(a_crash_anywhere_loses_nothing),
           UNIT_TEST(a_failed_call_is_said_and_loses_nothing),
-          UNIT_TEST(a_damaged_note_stops_the_start), UNIT_TEST(readers_are_told),
+          UNIT_TEST(a_damaged_note_stops_the_start), UNIT_TEST(iterators_are_told),
           UNIT_TEST(a_file_that_is_missing_is_damage), UNIT_TEST(names_to_keep_files_under))

@@ -4,7 +4,7 @@
  * and reads it by position and by GTID, before and after the offset 4 GiB.
  *
  * The huge transaction consists of zeros that nobody reads, so most of the file is a hole. */
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 
 #include "protocol/base/buf.h"
@@ -148,16 +148,16 @@ static void end(struct rig *rig)
     test_env_free(rig->loop);
 }
 
-/* Reads to the end. The reader must return the sample's events from number `first` on, moved.
+/* Reads to the end. The iterator must return the sample's events from number `first` on, moved.
  * Returns their number, or 0 if one is wrong. */
-static unsigned read_on(struct rig *rig, struct reader *r, size_t first)
+static unsigned read_on(struct rig *rig, struct iterator *r, size_t first)
 {
     const struct binlog *b = rig->b;
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em = {""};
     unsigned n = 0;
     int rv;
-    while ((rv = reader_next(r, &ev, &em)) == 1) {
+    while ((rv = iterator_next(r, &ev, &em)) == 1) {
         const struct binlog_event *want = &b->events[first + n];
         if (first + n >= b->n_events || ev.start != want->start + rig->shift ||
             ev.end != want->end + rig->shift ||
@@ -174,15 +174,15 @@ static unsigned read_on(struct rig *rig, struct reader *r, size_t first)
     return rv ? 0 : n;
 }
 
-/* Starts a reader by position at each event after the huge transaction, and a reader by GTID at
- * each transaction there. */
-static void check_readers(struct rig *rig)
+/* Starts an iterator by position at each event after the huge transaction, and an iterator by GTID
+ * at each transaction there. */
+static void check_iterators(struct rig *rig)
 {
     const struct binlog *b = rig->b;
     unsigned below = 0, above = 0;
     struct gtid_set *have = gtid_set_copy(b->state_before);
     for (size_t i = 0, txn = 0; i < b->n_events; i++) {
-        struct reader *r = NULL;
+        struct iterator *r = NULL;
         struct errmsg em = {""};
         uint64_t at = b->events[i].start + rig->shift;
         for (; txn < b->n_txns && b->txns[txn].end <= b->events[i].start; txn++) {
@@ -193,15 +193,15 @@ static void check_readers(struct rig *rig)
         if (b->events[i].start < rig->from) {
             continue;
         }
-        UNIT_INT(reader_open_position(&rig->sub, 1, b->name, at, &r, &em), 0);
+        UNIT_INT(iterator_open_position(&rig->sub, 1, b->name, at, &r, &em), 0);
         UNIT_UINT(read_on(rig, r, i), b->n_events - i);
-        reader_close(r);
+        iterator_close(r);
         if (event_is_gtid(b->events[i].type) && b->events[i].has_gtid) {
-            UNIT_INT(reader_open_gtid(&rig->sub, have, &r, &em), 0);
+            UNIT_INT(iterator_open_gtid(&rig->sub, have, &r, &em), 0);
             UNIT_STR(em.text, "");
             /* The first event comes without reading the huge transaction. */
-            UNIT_TRUE(at < LINE || reader_next(r, &(struct reader_event){0}, &em) == 1);
-            reader_close(r);
+            UNIT_TRUE(at < LINE || iterator_next(r, &(struct iterator_event){0}, &em) == 1);
+            iterator_close(r);
         }
         below += at < LINE;
         above += at >= LINE;
@@ -226,7 +226,7 @@ static void a_file_goes_beyond_4_gib(void)
     uint64_t whole = rig.b->n + rig.shift;
     UNIT_TRUE(whole > LINE && rig.from + rig.shift < LINE);
     UNIT_UINT(end_of(&rig), whole);
-    check_readers(&rig);
+    check_iterators(&rig);
     store_checkpoint(rig.store, rig.index, NULL, NULL);
     test_env_run(rig.loop);
     uint64_t checkpoint = rig.index;
@@ -237,7 +237,7 @@ static void a_file_goes_beyond_4_gib(void)
     open_store(&rig); /* the start cuts the file to the checkpoint */
     UNIT_UINT(store_checkpoint_index(rig.store), checkpoint);
     UNIT_UINT(end_of(&rig), whole);
-    check_readers(&rig);
+    check_iterators(&rig);
     store_write(rig.store, rig.index, whole, rig.b->bytes + rig.from, 60, whole, NULL, NULL, NULL);
     store_cut(rig.store, ++rig.index, whole);
     store_file(rig.store, ++rig.index, 0, 1, "mysql-bin.000002", NULL);

@@ -1,7 +1,7 @@
-/* test_store_flips: a bit is flipped in a file of the store. Either the start or a reader
+/* test_store_flips: a bit is flipped in a file of the store. Either the start or an iterator
  * refuses the file, with its name and what to do. Or the flip is harmless, because the content
- * can be made again. Readers never return other bytes than those that were written. */
-#include "storage/reader.h"
+ * can be made again. Iterators never return other bytes than those that were written. */
+#include "storage/iterator.h"
 #include "storage/store.h"
 
 #include "protocol/base/mem.h"
@@ -21,8 +21,8 @@ static const struct store_options fine = {.index_step = 150, .index_block = 512}
 /* What a flipped bit in a file causes. */
 enum effect {
     REFUSED,  /* the store does not open */
-    UNREAD,   /* the store opens, but a reader refuses the file */
-    HARMLESS, /* readers return everything as it was written */
+    UNREAD,   /* the store opens, but an iterator refuses the file */
+    HARMLESS, /* iterators return everything as it was written */
 };
 
 static const struct {
@@ -116,7 +116,7 @@ static void left(struct store_sub *sub)
 
 /* Does the event have the bytes that were written? The in-use bit of a format description may
  * differ, because it is never sent. */
-static bool as_written(const struct rig *rig, const struct reader_event *ev)
+static bool as_written(const struct rig *rig, const struct iterator_event *ev)
 {
     for (unsigned i = 0; i < 3; i++) {
         const struct binlog *b = rig->b[i];
@@ -135,18 +135,18 @@ static bool as_written(const struct rig *rig, const struct reader_event *ev)
 }
 
 /* Reads to the end and adds the sizes of the events to *bytes. Returns the last result of the
- * reader. */
-static int read_on(struct rig *rig, struct reader *r, uint64_t *bytes, bool *same,
+ * iterator. */
+static int read_on(struct rig *rig, struct iterator *r, uint64_t *bytes, bool *same,
                    struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     int rv;
     for (;;) {
-        rv = reader_next(r, &ev, em);
-        for (unsigned i = 0; i < 3 && rv == READER_WAITS; i++) {
-            /* The reader waits until the index is made again, and then continues. */
+        rv = iterator_next(r, &ev, em);
+        for (unsigned i = 0; i < 3 && rv == ITERATOR_WAITS; i++) {
+            /* The iterator waits until the index is made again, and then continues. */
             test_env_run(rig->loop);
-            rv = reader_next(r, &ev, em);
+            rv = iterator_next(r, &ev, em);
         }
         if (rv != 1) {
             return rv;
@@ -161,12 +161,12 @@ static int read_by_position(struct rig *rig, struct store_sub *sub, uint64_t *by
 {
     int rv = 0;
     for (uint64_t era = 1; era <= 2 && !rv; era++) {
-        struct reader *r;
-        rv = reader_open_position(sub, era, rig->b[era == 1 ? 0 : 2]->name, 4, &r, em);
+        struct iterator *r;
+        rv = iterator_open_position(sub, era, rig->b[era == 1 ? 0 : 2]->name, 4, &r, em);
         if (!rv) {
             rv = read_on(rig, r, bytes, same, em);
-            rv = rv == READER_ERA_END ? 0 : rv;
-            reader_close(r);
+            rv = rv == ITERATOR_ERA_END ? 0 : rv;
+            iterator_close(r);
         }
     }
     return rv;
@@ -176,24 +176,25 @@ static int read_by_position(struct rig *rig, struct store_sub *sub, uint64_t *by
  * were written. */
 static bool pieces_are_as_written(const struct rig *rig, struct store_sub *sub, size_t file)
 {
-    struct reader *r;
-    struct reader_event ev;
+    struct iterator *r;
+    struct iterator_event ev;
     const struct binlog *b = rig->b[file];
     const uint8_t *bytes;
     size_t n;
     bool same = true;
-    if (reader_open_position(sub, 1, b->name, 4, &r, NULL)) {
+    if (iterator_open_position(sub, 1, b->name, 4, &r, NULL)) {
         return true;
     }
-    reader_cut_large(r, 40);
-    for (int rv = reader_next(r, &ev, NULL); rv == 1; rv = rv ? rv : reader_next(r, &ev, NULL)) {
+    iterator_cut_large(r, 40);
+    for (int rv = iterator_next(r, &ev, NULL); rv == 1;
+         rv = rv ? rv : iterator_next(r, &ev, NULL)) {
         rv = strcmp(ev.file, b->name) ? -1 : 0;
         for (uint64_t at = ev.start; ev.in_pieces && at < ev.end && !rv; at += n) {
-            rv = reader_next_piece(r, 16, &bytes, &n, NULL);
+            rv = iterator_next_piece(r, 16, &bytes, &n, NULL);
             same = same && (rv || memcmp(bytes, b->bytes + at, n) == 0);
         }
     }
-    reader_close(r);
+    iterator_close(r);
     return same;
 }
 
@@ -202,7 +203,7 @@ static bool pieces_are_as_written(const struct rig *rig, struct store_sub *sub, 
 static int read_from_middle(struct rig *rig, struct store_sub *sub, size_t file, bool *same,
                             struct errmsg *em)
 {
-    struct reader *r;
+    struct iterator *r;
     const struct binlog *b = rig->b[file];
     uint64_t bytes = 0, place = binlog_boundary(b, b->n / 2);
     struct gtid_set *have = gtid_set_copy(b->state_before);
@@ -211,21 +212,21 @@ static int read_from_middle(struct rig *rig, struct store_sub *sub, size_t file,
             (void)gtid_set_add(have, &b->txns[i].gtid);
         }
     }
-    int rv = READER_WAITS;
-    for (unsigned i = 0; i < 3 && rv == READER_WAITS; i++) {
-        rv = reader_open_gtid(sub, have, &r, em);
+    int rv = ITERATOR_WAITS;
+    for (unsigned i = 0; i < 3 && rv == ITERATOR_WAITS; i++) {
+        rv = iterator_open_gtid(sub, have, &r, em);
         test_env_run(rig->loop);
     }
     gtid_set_free(have);
     if (!rv) {
         rv = read_on(rig, r, &bytes, same, em);
-        reader_close(r);
+        iterator_close(r);
     }
-    if (!rv && !(rv = reader_open_position(sub, 1 + file / 2, b->name, place, &r, em))) {
+    if (!rv && !(rv = iterator_open_position(sub, 1 + file / 2, b->name, place, &r, em))) {
         rv = read_on(rig, r, &bytes, same, em);
-        reader_close(r);
+        iterator_close(r);
     }
-    return rv == READER_ERA_END ? 0 : rv;
+    return rv == ITERATOR_ERA_END ? 0 : rv;
 }
 
 /* Does the store list the damage with the path of the file? If the flip is harmless, it must
@@ -257,7 +258,7 @@ static bool judge(struct rig *rig, size_t kind, struct store *store)
     if (kinds[kind].effect == HARMLESS) {
         ok = rv == 0 && from_middle == 0 && bytes == all;
     } else {
-        ok = rv == READER_CORRUPT && strstr(em.text, kinds[kind].path);
+        ok = rv == ITERATOR_CORRUPT && strstr(em.text, kinds[kind].path);
         ok = ok && (from_middle == 0 || strstr(middle.text, kinds[kind].path));
     }
     same = same && pieces_are_as_written(rig, &sub, 0) && pieces_are_as_written(rig, &sub, 1);

@@ -1,9 +1,9 @@
-/* test_store_uv.c: the store on real threads. Readers run at the same time as the writer, and
+/* test_store_uv.c: the store on real threads. Iterators run at the same time as the writer, and
  * subscribers come and go. This test is made for the thread sanitizer. */
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 #include "storage/verify.h"
 #include "tests/unit/node/uv/env_uv_fixture.h"
@@ -22,7 +22,7 @@ struct follower {
     struct env *worker;
     struct env_msg start, ready;
     struct store_sub sub, guest;
-    struct reader *reader;
+    struct iterator *iterator;
     uint64_t bytes, files;
     uint32_t crc;
     bool failed, reading_over, guest_over;
@@ -131,16 +131,16 @@ static void sub_left(struct store_sub *sub)
 static void log_changed(struct store_sub *sub)
 {
     struct follower *f = sub->owner;
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em = {""};
     int rv = 0;
-    if (!f->reader) {
-        rv = reader_open_position(sub, 0, "", 4, &f->reader, &em);
-        if (rv == READER_NOT_YET) {
+    if (!f->iterator) {
+        rv = iterator_open_position(sub, 0, "", 4, &f->iterator, &em);
+        if (rv == ITERATOR_NOT_YET) {
             return;
         }
     }
-    while (rv == 0 && (rv = reader_next(f->reader, &ev, &em)) == 1) {
+    while (rv == 0 && (rv = iterator_next(f->iterator, &ev, &em)) == 1) {
         f->crc = crc32c_of(f->crc, ev.bytes, ev.n);
         f->bytes += ev.n;
         f->files += ev.new_file;
@@ -151,7 +151,7 @@ static void log_changed(struct store_sub *sub)
         f->failed = true;
     }
     if (rv || f->bytes == all_bytes) {
-        reader_close(f->reader);
+        iterator_close(f->iterator);
         store_unsubscribe(sub, sub_left);
     }
 }
@@ -178,11 +178,11 @@ static void guest_changed(struct store_sub *sub)
     struct follower *f = sub->owner;
     f->failed = f->failed || (store_sub_visible_end(sub, &end, &offset) && offset < 4);
     if (sub->fileset && sub->fileset->n > 1) {
-        struct reader *r;
+        struct iterator *r;
         struct errmsg em;
-        int rv = reader_open_position(sub, 1, "mysql-bin.000001", first_size, &r, &em);
+        int rv = iterator_open_position(sub, 1, "mysql-bin.000001", first_size, &r, &em);
         f->failed = f->failed || rv;
-        reader_close(r);
+        iterator_close(r);
     }
     store_unsubscribe(sub, guest_left);
 }
@@ -223,7 +223,7 @@ static void write_more(struct env_msg *msg)
     }
 }
 
-/* The next file is written only after all bytes before it are in their files. So the readers
+/* The next file is written only after all bytes before it are in their files. So the iterators
  * reach the end of the log again and again. */
 static void written_some(void *arg)
 {
@@ -231,7 +231,7 @@ static void written_some(void *arg)
     env_post(env, &more);
 }
 
-static void readers_run_beside_the_writer(void)
+static void iterators_run_beside_the_writer(void)
 {
     struct errmsg em;
     char *dir = binlog_dir("threads");
@@ -279,9 +279,10 @@ static void readers_run_beside_the_writer(void)
     mem_free(dir);
 }
 
-/* ---- readers and purges ---- */
+/* ---- iterators and purges ---- */
 
-/* One for each worker. It starts a reader at the oldest file that it knows of, again and again. */
+/* One for each worker. It starts an iterator at the oldest file that it knows of, again and again.
+ */
 struct visitor {
     struct env *worker;
     struct env_msg start, again, ready;
@@ -309,12 +310,12 @@ static void visitor_left(struct store_sub *sub)
 }
 
 /* Reads two files. The second one may have been purged by then. */
-static int read_some(struct reader *r, struct errmsg *em)
+static int read_some(struct iterator *r, struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     unsigned entered = 0;
     int rv;
-    while ((rv = reader_next(r, &ev, em)) == 1 && (entered += ev.new_file) < 3) {
+    while ((rv = iterator_next(r, &ev, em)) == 1 && (entered += ev.new_file) < 3) {
     }
     return rv < 0 ? rv : 0;
 }
@@ -323,18 +324,18 @@ static void visit(struct env_msg *msg)
 {
     struct visitor *c = CONTAINER_OF(msg, struct visitor, again);
     struct fileset_entry oldest;
-    struct reader *r = NULL;
+    struct iterator *r = NULL;
     struct errmsg em = {""};
     if (c->sub.fileset && fileset_at(c->sub.fileset, 0, &oldest, &em) == 0) {
-        int rv = reader_open_position(&c->sub, oldest.file->era, oldest.file->name, 4, &r, &em);
+        int rv = iterator_open_position(&c->sub, oldest.file->era, oldest.file->name, 4, &r, &em);
         rv = rv ? rv : read_some(r, &em);
         c->read += rv == 0;
-        c->refused += rv == READER_PURGED || rv == READER_UNKNOWN_FILE;
-        if (rv && rv != READER_PURGED && rv != READER_UNKNOWN_FILE) {
+        c->refused += rv == ITERATOR_PURGED || rv == ITERATOR_UNKNOWN_FILE;
+        if (rv && rv != ITERATOR_PURGED && rv != ITERATOR_UNKNOWN_FILE) {
             fprintf(stderr, "%s\n", em.text);
             c->failed++;
         }
-        reader_close(r);
+        iterator_close(r);
         fileset_entry_drop(&oldest);
     }
     if (!atomic_load(&purges_over)) {
@@ -387,9 +388,9 @@ static void purged_some(void *arg)
     env_post(env, &more);
 }
 
-/* A reader may come to a file that is just being removed. It must be told that the file was
+/* An iterator may come to a file that is just being removed. It must be told that the file was
  * purged. If it thought that the file was lost, the node would report damage. */
-static void a_purge_beside_readers_is_no_damage(void)
+static void a_purge_beside_iterators_is_no_damage(void)
 {
     struct errmsg em;
     char *dir = binlog_dir("purges");
@@ -407,7 +408,7 @@ static void a_purge_beside_readers_is_no_damage(void)
     more.run = purge_more;
     env_post(env, &more);
     run();
-    atomic_store(&purges_over, true); /* if that took too long, the readers have to end too */
+    atomic_store(&purges_over, true); /* if that took too long, the iterators have to end too */
     for (unsigned i = 0; i < WORKERS; i++) {
         env_join(visitors[i].worker);
         UNIT_UINT(visitors[i].failed, 0);
@@ -420,5 +421,5 @@ static void a_purge_beside_readers_is_no_damage(void)
     mem_free(dir);
 }
 
-UNIT_MAIN("store_uv", UNIT_TEST(readers_run_beside_the_writer),
-          UNIT_TEST(a_purge_beside_readers_is_no_damage))
+UNIT_MAIN("store_uv", UNIT_TEST(iterators_run_beside_the_writer),
+          UNIT_TEST(a_purge_beside_iterators_is_no_damage))

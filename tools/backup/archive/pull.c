@@ -2,11 +2,12 @@
  *
  * Happy path: the main thread watches the directory of requests, and starts a download for each one
  * that is neither in the cache nor under way. Other threads do the downloads, each with a dedicated
- * connection. A download for which a reader waits starts immediately. Prefetches are limited, both
- * in total and per file. So a download that stalls delays only the readers of its own blocks.
+ * connection. A download for which an iterator waits starts immediately. Prefetches are limited,
+ * both in total and per file. So a download that stalls delays only the iterators of its own
+ * blocks.
  *
- * Failure modes: after a failed download, its readers find the reason in the cache, and ask again a
- * second later. The thread then opens the archive again, which reads changed credentials too. */
+ * Failure modes: after a failed download, its iterators find the reason in the cache, and ask again
+ * a second later. The thread then opens the archive again, which reads changed credentials too. */
 #include "tools/backup/archive/pull.h"
 
 #include "protocol/base/check.h"
@@ -34,8 +35,8 @@ enum {
     THREADS_MAX = 48,
     AHEAD_MAX = 12,        /* downloads in advance start only while fewer than this many run */
     AHEAD_OF_FILE_MAX = 3, /* the same, counting those of one file */
-    DOWNLOADS_MAX = 1024,  /* further requests are dropped; a reader that waits repeats its own */
-    LOOK_MS = 250          /* longest time between two looks into the directory */
+    DOWNLOADS_MAX = 1024, /* further requests are dropped; an iterator that waits repeats its own */
+    LOOK_MS = 250         /* longest time between two looks into the directory */
 };
 
 struct download {
@@ -132,7 +133,7 @@ static int put_blocks(struct pull *p, const struct cache_request *r, struct span
     return rv;
 }
 
-/* Any of the blocks may be the one for which a reader waits. */
+/* Any of the blocks may be the one for which an iterator waits. */
 static void put_error(struct pull *p, const struct cache_request *r, const char *text)
 {
     for (uint32_t i = 0; i < r->count && r->use != CACHE_AHEAD; i++) {

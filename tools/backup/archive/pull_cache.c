@@ -17,7 +17,7 @@
 
 enum {
     BLOCK_KEPT_S = 600,
-    ERROR_KEPT_S = 1, /* also the pause before readers ask for the block again */
+    ERROR_KEPT_S = 1, /* also the pause before iterators ask for the block again */
     DISK_UNIT = 4096, /* bytes; a smaller file takes as much room */
     DISK_RESERVE_PERCENT = 5
 };

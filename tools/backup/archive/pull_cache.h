@@ -2,7 +2,7 @@
  *
  * The cache stays below its limit, and never uses the last free space on the disk. Half of the
  * limit is reserved for the blocks of lookups: a search starts again after each download, and would
- * never end if a fast reader pushed its first blocks out.
+ * never end if a fast iterator pushed its first blocks out.
  *
  * The caller makes sure that one thread at a time uses the struct. */
 #ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_CACHE_H
@@ -29,7 +29,7 @@ struct pull_cache {
 /* Creates the directories, and removes the files of an earlier run. */
 int pull_cache_open(struct pull_cache *cache, const char *data_dir, uint64_t limit,
                     struct errmsg *em);
-/* Writes a file that readers see either whole or not at all. A block gets its checksum. */
+/* Writes a file that iterators see either whole or not at all. A block gets its checksum. */
 int pull_cache_put(struct pull_cache *cache, enum cached_kind kind, const char *path,
                    struct span bytes, struct errmsg *em);
 /* Removes the files that have been there for long. `now` is from clock_seconds. */

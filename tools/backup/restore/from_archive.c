@@ -11,7 +11,7 @@
 
 #include "protocol/base/mem.h"
 #include "storage/dirs.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/seed.h"
 #include "storage/store.h"
 #include "tools/backup/archive/archive.h"
@@ -218,7 +218,7 @@ static bool find_needed_files(struct restore *x)
     (void)gtid_set_keep_related(backup, x->r->held);
     while (run_check_interrupt(x->r) && f->n_names) {
         const struct archive_file *oldest = f->n ? &f->files[f->n - 1] : NULL;
-        if (oldest && reader_has_all_before(backup, oldest->before) &&
+        if (oldest && iterator_has_all_before(backup, oldest->before) &&
             (!oldest->before || !gtid_set_subset(backup, oldest->before) ||
              !archive_same_name(&oldest->previous, &f->names[f->n_names - 1]))) {
             break;

@@ -1,5 +1,5 @@
 /* test_serve_search.c: SHOW BINLOG START, and the dump of a search. The search across eras is in
- * tests/unit/storage/test_reader_position.c. */
+ * tests/unit/storage/test_iterator_position.c. */
 #include "node/admin/handler.h"
 #include "node/statements.h"
 #include "storage/fileset.h"

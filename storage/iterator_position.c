@@ -1,23 +1,23 @@
-/* reader_position.c: decides which transactions a MariaDB replica is missing. Its position has one
- * GTID for each domain.
+/* iterator_position.c: decides which transactions a MariaDB replica is missing. Its position has
+ * one GTID for each domain.
  *
  * MariaDB's rule is the order of the source's binlog. In each domain, everything up to the
  * replica's GTID is past, even if the replica never had it, and everything after it is new. So in
- * each domain, the reader skips all transactions until it has read that GTID: the awaited GTID.
+ * each domain, the iterator skips all transactions until it has read that GTID: the awaited GTID.
  *
  * When the cluster follows another source, a new era begins with that server's files, and the same
- * rule applies to them. A reader that has read the older eras is at the position where they end.
+ * rule applies to them. An iterator that has read the older eras is at the position where they end.
  *
  * Example: era 1 ends at 0-21-40. db2 was built from a dump, with its own binlog on. db2 is
  * promoted, and its binlog becomes era 2. It begins with the load of the dump, 0-22-1 to 0-22-6:
  * DROP TABLE and old rows. Then come 0-21-7 to 0-21-40, and db2's new transactions from 0-22-41 on.
- * The reader waits for 0-21-40 and returns 0-22-41 next. It skips the load, which would replace the
- * replica's tables by those of the dump.
+ * The iterator waits for 0-21-40 and returns 0-22-41 next. It skips the load, which would replace
+ * the replica's tables by those of the dump.
  *
  * Failure modes: the GTID never appears, although the log has higher numbers of its domain. Then
- * the replica has diverged (READER_DIVERGED). With gtid_strict_mode, a number that is missing
- * between two others is an error too (READER_HOLE). */
-#include "storage/reader_impl.h"
+ * the replica has diverged (ITERATOR_DIVERGED). With gtid_strict_mode, a number that is missing
+ * between two others is an error too (ITERATOR_HOLE). */
+#include "storage/iterator_impl.h"
 
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
@@ -27,9 +27,9 @@ static bool is_at_or_after(const struct gtid *gtid, const struct gtid *other)
     return gtid->server == other->server && gtid->gno >= other->gno;
 }
 
-/* The reader waits for the replica's GTID (a->gtid), and has read another one, `seen`. A number
+/* The iterator waits for the replica's GTID (a->gtid), and has read another one, `seen`. A number
  * that is as high or higher suggests that the replica has diverged. In a new era, such numbers
- * prove nothing until the reader has passed a->end, the last GTID that the cluster had: the new
+ * prove nothing until the iterator has passed a->end, the last GTID that the cluster had: the new
  * source logged them before it became the source. */
 static void note_seen_gtid(struct awaited *a, const struct gtid *seen)
 {
@@ -56,25 +56,26 @@ static void note_seen_state(struct awaited *a, const struct gtid_set *state)
     }
 }
 
-/* Did the source's binlog pass the end of the older eras in this domain, before the reader's file?
- * The head of that file need not show it, because the source may have deleted the domain since. */
-static bool is_end_of_held_passed(const struct reader *r, const struct gtid *end)
+/* Did the source's binlog pass the end of the older eras in this domain, before the iterator's
+ * file? The head of that file need not show it, because the source may have deleted the domain
+ * since. */
+static bool is_end_of_held_passed(const struct iterator *r, const struct gtid *end)
 {
     const struct gtid_set *before = r->file->state_before;
     struct gtid newest;
     return before && gtid_set_newest(before, end->domain, &newest) &&
-           (!gtid_equal(&newest, end) || reader_domain_is_deleted(r->held, before, end->domain));
+           (!gtid_equal(&newest, end) || iterator_domain_is_deleted(r->held, before, end->domain));
 }
 
-bool reader_domain_is_deleted(const struct gtid_set *held, const struct gtid_set *before,
-                              uint32_t domain)
+bool iterator_domain_is_deleted(const struct gtid_set *held, const struct gtid_set *before,
+                                uint32_t domain)
 {
     struct gtid mark;
     return before && gtid_unlogged_in(before, domain) && gtid_set_last(before, domain, 0, &mark) &&
            !(held && gtid_set_contains(held, &mark));
 }
 
-void reader_drop_reached(struct reader *r, const struct gtid_set *state)
+void iterator_drop_reached(struct iterator *r, const struct gtid_set *state)
 {
     for (size_t i = r->n_unreached; i-- > 0;) {
         struct gtid newest;
@@ -88,7 +89,7 @@ void reader_drop_reached(struct reader *r, const struct gtid_set *state)
     }
 }
 
-static void set_end_of_held(const struct reader *r, struct awaited *a)
+static void set_end_of_held(const struct iterator *r, struct awaited *a)
 {
     if (r->held && gtid_set_newest(r->held, a->gtid.domain, &a->end) &&
         gtid_unlogged_in(r->held, a->gtid.domain)) {
@@ -97,7 +98,7 @@ static void set_end_of_held(const struct reader *r, struct awaited *a)
     }
 }
 
-static void await_gtid(struct reader *r, const struct gtid *gtid)
+static void await_gtid(struct iterator *r, const struct gtid *gtid)
 {
     struct awaited a = {.gtid = *gtid};
     set_end_of_held(r, &a);
@@ -105,24 +106,24 @@ static void await_gtid(struct reader *r, const struct gtid *gtid)
     r->unreached[r->n_unreached++] = a;
 }
 
-void reader_await(struct reader *r, const struct gtid_set *position)
+void iterator_await(struct iterator *r, const struct gtid_set *position)
 {
     struct gtid gtid;
     size_t at = 0;
     while (gtid_set_next(position, &at, &gtid, NULL)) {
         /* The last GTID of a deleted domain is neither in the file's head nor after it. */
         const struct gtid_set *before = r->file->state_before;
-        if (!reader_domain_is_deleted(r->held, before, gtid.domain) ||
+        if (!iterator_domain_is_deleted(r->held, before, gtid.domain) ||
             !gtid_set_contains(before, &gtid)) {
             await_gtid(r, &gtid);
         }
     }
     if (!r->arriving) {
-        reader_drop_reached(r, r->file->state_before);
+        iterator_drop_reached(r, r->file->state_before);
     }
 }
 
-static bool awaits_domain(const struct reader *r, uint32_t domain)
+static bool awaits_domain(const struct iterator *r, uint32_t domain)
 {
     size_t i = 0;
     while (i < r->n_unreached && r->unreached[i].gtid.domain != domain) {
@@ -131,9 +132,9 @@ static bool awaits_domain(const struct reader *r, uint32_t domain)
     return i < r->n_unreached;
 }
 
-/* If the replica's GTID in a domain is beyond the end of the older eras, the reader keeps waiting
+/* If the replica's GTID in a domain is beyond the end of the older eras, the iterator keeps waiting
  * for that GTID, not for the end of those eras. */
-void reader_await_held(struct reader *r)
+void iterator_await_held(struct iterator *r)
 {
     struct gtid gtid;
     size_t at = 0;
@@ -149,11 +150,11 @@ void reader_await_held(struct reader *r)
     r->arriving = true;
 }
 
-void reader_await_rest(struct reader *r, const struct gtid_set *state)
+void iterator_await_rest(struct iterator *r, const struct gtid_set *state)
 {
-    reader_await_held(r);
+    iterator_await_held(r);
     /* The file may be so new that its GTID list is not written yet. That list must count when it
-     * comes, or the reader would wait for ever, and leave out all transactions. */
+     * comes, or the iterator would wait for ever, and leave out all transactions. */
     r->arriving = gtid_set_is_empty(state);
     for (size_t i = r->n_unreached; i-- > 0;) {
         struct awaited *a = &r->unreached[i];
@@ -167,20 +168,20 @@ void reader_await_rest(struct reader *r, const struct gtid_set *state)
     }
 }
 
-void reader_take_head_state(struct reader *r, const struct gtid_set *head)
+void iterator_take_head_state(struct iterator *r, const struct gtid_set *head)
 {
     r->arriving = false;
     r->look = r->look || r->by_gtid;
-    reader_drop_reached(r, head);
+    iterator_drop_reached(r, head);
 }
 
 /* For a replica by file and position that has entered a new era: did the new source write this
- * transaction itself, at a place where the reader still awaits a GTID that the cluster had? Then
+ * transaction itself, at a place where the iterator still awaits a GTID that the cluster had? Then
  * the server did so before it became the source, in whatever domain, and the transaction is left
  * out. Transactions of other servers at that place are new: they are from the old source and did
  * not reach us. This must be decided here, because a file and position cannot say which
  * transactions the replica got out of order. */
-static bool is_written_by_new_source(const struct reader *r, const struct gtid *gtid)
+static bool is_written_by_new_source(const struct iterator *r, const struct gtid *gtid)
 {
     /* the header of a file's first event names the server that writes the file */
     struct event_header format;
@@ -192,10 +193,10 @@ static bool is_written_by_new_source(const struct reader *r, const struct gtid *
            gtid->server == format.server_id;
 }
 
-bool reader_position_has(struct reader *r, const struct gtid *gtid)
+bool iterator_position_has(struct iterator *r, const struct gtid *gtid)
 {
     if (r->arriving) {
-        reader_take_head_state(r, NULL);
+        iterator_take_head_state(r, NULL);
     }
     for (size_t i = 0; i < r->n_unreached; i++) {
         struct awaited *a = &r->unreached[i];
@@ -217,9 +218,9 @@ bool reader_position_has(struct reader *r, const struct gtid *gtid)
     return is_written_by_new_source(r, gtid);
 }
 
-bool reader_position_passes(void *arg, const struct gtid_set *state)
+bool iterator_position_passes(void *arg, const struct gtid_set *state)
 {
-    const struct reader *r = arg;
+    const struct iterator *r = arg;
     struct gtid pair;
     size_t at = 0;
     bool newest;
@@ -241,14 +242,14 @@ bool reader_position_passes(void *arg, const struct gtid_set *state)
     return true;
 }
 
-int reader_position_diverged(struct reader *r, struct errmsg *em)
+int iterator_position_diverged(struct iterator *r, struct errmsg *em)
 {
     char text[GTID_TEXT_SIZE];
     for (size_t i = 0; i < r->n_unreached; i++) {
         if (r->unreached[i].passed) {
             r->asked = r->unreached[i].gtid;
             gtid_text(&r->asked, text, sizeof text);
-            return err_set(em, READER_DIVERGED,
+            return err_set(em, ITERATOR_DIVERGED,
                            "GTID %s is not in the log, but higher sequence numbers are", text);
         }
     }

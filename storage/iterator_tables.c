@@ -1,13 +1,13 @@
-/* reader_tables.c: lets a search jump over the parts of a file that concern only other tables.
+/* iterator_tables.c: lets a search jump over the parts of a file that concern only other tables.
  *
  * Happy path: the file's index is read once. Neighbouring entries without a wanted table make a
- * part, and a reader that is between two transactions in such a part goes on at its end. The first
- * and the last entry of a file belong to no part, so a search sees when each file begins and ends.
- * What is added to the newest file afterwards is read completely.
+ * part, and an iterator that is between two transactions in such a part goes on at its end. The
+ * first and the last entry of a file belong to no part, so a search sees when each file begins and
+ * ends. What is added to the newest file afterwards is read completely.
  *
  * Failure modes: a file is read completely if it is only in the archive, or its index is missing or
  * does not belong to it. If the index is damaged, the file is read from there on. */
-#include "storage/reader_impl.h"
+#include "storage/iterator_impl.h"
 
 #include "storage/cache_file.h"
 
@@ -32,7 +32,7 @@ static void add_part(struct buf *parts, uint64_t from, struct index_place to)
 }
 
 /* Returns the size of the index. */
-static size_t find_other_parts(struct reader *r, const char *patterns)
+static size_t find_other_parts(struct iterator *r, const char *patterns)
 {
     LOCAL_BUF(index, INDEX_MAX);
     LOCAL_BUF(wanted, WANTED_MAX);
@@ -45,7 +45,7 @@ static size_t find_other_parts(struct reader *r, const char *patterns)
     r->others.ordinal = r->file->ordinal;
     r->others.next = 0;
     stretch_want(patterns, &wanted);
-    if (cache_file_is(r->handle) || reader_load_index(r, false, 0, &index, NULL) ||
+    if (cache_file_is(r->handle) || iterator_load_index(r, false, 0, &index, NULL) ||
         index_walk_begin(&w, index.data, index.len, r->file->era, r->file->name, NULL)) {
         return index.len;
     }
@@ -63,9 +63,10 @@ static size_t find_other_parts(struct reader *r, const char *patterns)
     return index.len;
 }
 
-size_t reader_skip_other_tables(struct reader *r, const char *patterns)
+size_t iterator_skip_other_tables(struct iterator *r, const char *patterns)
 {
-    /* In a new era, a MariaDB reader has to see the GTIDs until it has passed those of the old one.
+    /* In a new era, a MariaDB iterator has to see the GTIDs until it has passed those of the old
+     * one.
      */
     if (!r->shown || r->at >= r->limit || txn_is_open(&r->txn) || r->landed || r->arriving ||
         r->look || r->jump.offset || r->n_unreached) {
@@ -84,8 +85,8 @@ size_t reader_skip_other_tables(struct reader *r, const char *patterns)
         *next = n;
     } else {
         r->jump = parts[*next].to;
-        reader_jump(r);
-        reader_note_skipped(r);
+        iterator_jump(r);
+        iterator_note_skipped(r);
     }
     return work;
 }

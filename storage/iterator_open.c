@@ -1,9 +1,9 @@
-/* reader_open.c: opens readers: by file and position, by GTID, and for the era that follows the one
- * of an older reader. Also determines which GTIDs a binlog has up to a position.
+/* iterator_open.c: opens iterators: by file and position, by GTID, and for the era that follows the
+ * one of an older iterator. Also determines which GTIDs a binlog has up to a position.
  *
  * Failure modes: the requested position no longer exists or does not exist yet, or an index has to
- * be rebuilt first; see reader.h. Everything else is handled in storage/reader.c. */
-#include "storage/reader_impl.h"
+ * be rebuilt first; see iterator.h. Everything else is handled in storage/iterator.c. */
+#include "storage/iterator_impl.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -15,16 +15,16 @@
     "The replica's position lacks a GTID domain that is not in the source's binlog. If the replica has the transactions up to %s, add that GTID to its gtid_slave_pos"
 /* clang-format on */
 
-static struct reader *reader_new(struct store_sub *sub)
+static struct iterator *iterator_new(struct store_sub *sub)
 {
-    return MEM_NEW(struct reader, .sub = sub, .window.bytes.max = UINT32_MAX,
+    return MEM_NEW(struct iterator, .sub = sub, .window.bytes.max = UINT32_MAX,
                    .fde.max = EVENT_FORMAT_MAX);
 }
 
-void reader_close(struct reader *r)
+void iterator_close(struct iterator *r)
 {
     if (r) {
-        reader_close_file(r);
+        iterator_close_file(r);
         buf_free(&r->window.bytes);
         buf_free(&r->fde);
         gtid_set_free(r->have);
@@ -37,81 +37,81 @@ void reader_close(struct reader *r)
     }
 }
 
-/* Where a reader begins: see reader_open_position and reader_open_before. */
+/* Where an iterator begins: see iterator_open_position and iterator_open_before. */
 enum begin_at { AT_POSITION, AT_TRANSACTION };
 
 /* Moves to the first event at or after the position. Reads the format description, jumps to the
- * last indexed offset before the position, and reads the events from there. So the reader knows
+ * last indexed offset before the position, and reads the events from there. So the iterator knows
  * whether the position is inside a transaction. *boundary: the last offset on the way that was not.
  */
-static int reader_walk_to(struct reader *r, uint64_t position, uint64_t *boundary,
-                          struct errmsg *em)
+static int iterator_walk_to(struct iterator *r, uint64_t position, uint64_t *boundary,
+                            struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     bool show;
-    int rv = reader_find_position(r, position, em);
+    int rv = iterator_find_position(r, position, em);
     if (rv) {
         return rv;
     }
     while (r->at < position) {
         *boundary = txn_is_open(&r->txn) ? *boundary : r->at;
-        rv = reader_find_readable(r, em);
+        rv = iterator_find_readable(r, em);
         CHECK(rv != 0); /* not 0, because the position is visible */
-        rv = rv < 0 ? rv : reader_step(r, false, &ev, &show, em);
+        rv = rv < 0 ? rv : iterator_step(r, false, &ev, &show, em);
         if (rv) {
             return rv;
         }
         if (r->jump.offset > r->at) {
             /* jump only now, because the format description had to be read first */
-            reader_jump(r);
+            iterator_jump(r);
         }
     }
     return 0;
 }
 
 /* `size` is the visible size of the file. */
-static int reader_open_at(struct store_sub *sub, struct fileset_file *file, uint64_t size,
-                          uint64_t position, enum begin_at how, struct reader **out,
-                          struct errmsg *em)
+static int iterator_open_at(struct store_sub *sub, struct fileset_file *file, uint64_t size,
+                            uint64_t position, enum begin_at how, struct iterator **out,
+                            struct errmsg *em)
 {
     if (position < EVENT_MAGIC_SIZE) {
-        return err_set(em, READER_BAD_POSITION, "position %llu is below 4",
+        return err_set(em, ITERATOR_BAD_POSITION, "position %llu is below 4",
                        (unsigned long long)position);
     }
     if (position > size) {
-        return err_set(em, READER_BEYOND, "position %llu is after the end of %s (%llu)",
+        return err_set(em, ITERATOR_BEYOND, "position %llu is after the end of %s (%llu)",
                        (unsigned long long)position, file->name, (unsigned long long)size);
     }
-    struct reader *r = reader_new(sub);
-    int rv = reader_open_file(r, file, em);
+    struct iterator *r = iterator_new(sub);
+    int rv = iterator_open_file(r, file, em);
     uint64_t boundary = EVENT_MAGIC_SIZE;
-    rv = rv ? rv : reader_walk_to(r, position, &boundary, em);
+    rv = rv ? rv : iterator_walk_to(r, position, &boundary, em);
     if (!rv && how == AT_TRANSACTION && (r->at != position || txn_is_open(&r->txn))) {
         r->at = boundary;
         txn_init(&r->txn);
         buf_reset(&r->window.bytes);
     }
     if (!rv && how == AT_POSITION && r->at != position) {
-        rv = err_set(em, READER_BAD_POSITION, "no event of %s begins at %llu", file->name,
+        rv = err_set(em, ITERATOR_BAD_POSITION, "no event of %s begins at %llu", file->name,
                      (unsigned long long)position);
     }
     if (rv) {
-        reader_close(r);
+        iterator_close(r);
     } else {
         *out = r;
     }
     return rv;
 }
 
-static int reader_open_named(struct store_sub *sub, uint64_t era, const char *file,
-                             uint64_t position, enum begin_at how, struct reader **out,
-                             struct errmsg *em)
+static int iterator_open_named(struct store_sub *sub, uint64_t era, const char *file,
+                               uint64_t position, enum begin_at how, struct iterator **out,
+                               struct errmsg *em)
 {
     const struct fileset_entry *end;
     struct fileset_entry entry;
     uint64_t offset;
     if (!store_sub_visible_end(sub, &end, &offset)) {
-        return err_set(em, READER_NOT_YET, "there are no binlog files yet");
+        return err_set(em, ITERATOR_NOT_YET, "there are no binlog files yet");
     }
     bool first = !file || !file[0];
     int rv = first ? fileset_first_of_era(sub->fileset, era, &entry, em)
@@ -122,19 +122,19 @@ static int reader_open_named(struct store_sub *sub, uint64_t era, const char *fi
         rv = E_NOTFOUND;
     }
     if (rv) {
-        return rv == E_NOTFOUND
-                   ? err_set(em, READER_UNKNOWN_FILE, "unknown binlog file '%s'", first ? "" : file)
-                   : rv;
+        return rv == E_NOTFOUND ? err_set(em, ITERATOR_UNKNOWN_FILE, "unknown binlog file '%s'",
+                                          first ? "" : file)
+                                : rv;
     }
     uint64_t size = entry.file->ordinal == end->file->ordinal ? offset : entry.size;
-    rv = reader_open_at(sub, entry.file, size, position, how, out, em);
+    rv = iterator_open_at(sub, entry.file, size, position, how, out, em);
     fileset_entry_drop(&entry);
     return rv;
 }
 
-static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char *file,
-                                uint64_t position, enum begin_at how, struct reader **out,
-                                struct errmsg *em)
+static int iterator_open_unpurged(struct store_sub *sub, uint64_t era, const char *file,
+                                  uint64_t position, enum begin_at how, struct iterator **out,
+                                  struct errmsg *em)
 {
     int rv;
     *out = NULL;
@@ -142,24 +142,24 @@ static int reader_open_unpurged(struct store_sub *sub, uint64_t era, const char 
     do {
         /* Try again if the file was purged after it was looked up in the file set. The file set is
          * newer by then and does not have the file. */
-        rv = reader_open_named(sub, era, file, position, how, out, em);
-    } while (rv == READER_PURGED);
+        rv = iterator_open_named(sub, era, file, position, how, out, em);
+    } while (rv == ITERATOR_PURGED);
     return rv;
 }
 
-int reader_open_position(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                         struct reader **out, struct errmsg *em)
+int iterator_open_position(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                           struct iterator **out, struct errmsg *em)
 {
-    return reader_open_unpurged(sub, era, file, position, AT_POSITION, out, em);
+    return iterator_open_unpurged(sub, era, file, position, AT_POSITION, out, em);
 }
 
-int reader_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                       struct reader **out, struct errmsg *em)
+int iterator_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                         struct iterator **out, struct errmsg *em)
 {
-    return reader_open_unpurged(sub, era, file, position, AT_TRANSACTION, out, em);
+    return iterator_open_unpurged(sub, era, file, position, AT_TRANSACTION, out, em);
 }
 
-static void find_next_era(const struct reader *ended, struct filelist_file *first)
+static void find_next_era(const struct iterator *ended, struct filelist_file *first)
 {
     const struct filelist *files = ended->sub->fileset->files;
     size_t at;
@@ -167,60 +167,60 @@ static void find_next_era(const struct reader *ended, struct filelist_file *firs
     filelist_get(files, at, first);
 }
 
-int reader_open_next_whole(const struct reader *ended, struct reader **out, struct errmsg *em)
+int iterator_open_next_whole(const struct iterator *ended, struct iterator **out, struct errmsg *em)
 {
     struct filelist_file next;
     find_next_era(ended, &next);
-    return reader_open_position(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
+    return iterator_open_position(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
 }
 
-int reader_open_next_era(const struct reader *ended, struct reader **out, struct errmsg *em)
+int iterator_open_next_era(const struct iterator *ended, struct iterator **out, struct errmsg *em)
 {
-    int rv = reader_open_next_whole(ended, out, em);
+    int rv = iterator_open_next_whole(ended, out, em);
     if (!rv) {
         (*out)->crossed = true;
         if ((*out)->held && gtid_set_flavour((*out)->held) == FLAVOUR_MARIADB) {
-            reader_await_held(*out);
+            iterator_await_held(*out);
         }
     }
     return rv;
 }
 
 /* Does a transaction begin at r->at that the cluster did not have before the era? */
-static int is_new_transaction(struct reader *r, bool *found, struct errmsg *em)
+static int is_new_transaction(struct iterator *r, bool *found, struct errmsg *em)
 {
     struct event_header h;
     struct event_gtid g;
     const uint8_t *event;
     size_t there;
-    int rv = reader_load(r, false, &h, &event, &there, em);
+    int rv = iterator_load(r, false, &h, &event, &there, em);
     if (rv || !event_is_gtid(h.type) || txn_is_open(&r->txn)) {
         return rv;
     }
     rv = event_crc_check(&r->format, event, h.size, em);
     rv = rv ? rv : event_gtid_read(&r->format, event, h.size, &g, em);
-    *found = !rv && !reader_replica_has(r, &g.gtid);
+    *found = !rv && !iterator_replica_has(r, &g.gtid);
     return rv;
 }
 
-int reader_find_new(struct reader *r, struct errmsg *em)
+int iterator_find_new(struct iterator *r, struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     bool found = false, show;
     for (;;) {
-        int rv = reader_find_readable(r, em);
+        int rv = iterator_find_readable(r, em);
         if (rv != 1) {
             return rv;
         }
         rv = is_new_transaction(r, &found, em);
         if (rv) {
-            return reader_at_fault(r, rv, em);
+            return iterator_at_fault(r, rv, em);
         }
         if (found) {
             r->skipped = r->shown = false;
             return 1;
         }
-        rv = reader_step(r, false, &ev, &show, em);
+        rv = iterator_step(r, false, &ev, &show, em);
         if (rv) {
             return rv;
         }
@@ -228,7 +228,7 @@ int reader_find_new(struct reader *r, struct errmsg *em)
 }
 
 /* Does a replica with the transactions `have` lack nothing before this place? */
-bool reader_has_all_before(void *arg, const struct gtid_set *before)
+bool iterator_has_all_before(void *arg, const struct gtid_set *before)
 {
     const struct gtid_set *have = arg;
     if (!before) {
@@ -277,7 +277,7 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
                              is_inside ? has_more_of_own_domains : has_own_domains_before,
                              (void *)have, &at, em);
     rv = rv ? rv : filelist_before(files, at, &before, em);
-    if (rv || reader_has_all_before((void *)have, before)) {
+    if (rv || iterator_has_all_before((void *)have, before)) {
         return rv == E_NOTFOUND ? 0 : rv;
     }
     filelist_get(files, at, &file);
@@ -290,14 +290,14 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
     bool newest;
     for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
         if (newest && !gtid_set_newest(have, last.domain, &own)) {
-            if (!reader_domain_is_deleted(held, before, last.domain) &&
+            if (!iterator_domain_is_deleted(held, before, last.domain) &&
                 !(is_inside && gtid_unlogged_in(before, last.domain))) {
                 return 0;
             }
             gtid_text(&last, name, sizeof name);
         }
     }
-    return err_set(em, READER_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name);
+    return err_set(em, ITERATOR_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name);
 }
 
 /* Finds the newest visible file before which the replica lacks nothing. */
@@ -309,7 +309,7 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
     uint64_t offset;
     size_t at;
     if (!store_sub_visible_end(sub, &end, &offset)) {
-        return err_set(em, READER_NOT_YET, "there are no binlog files yet");
+        return err_set(em, ITERATOR_NOT_YET, "there are no binlog files yet");
     }
     const struct filelist *files = sub->fileset->files;
     size_t visible = (size_t)(end->file->ordinal - sub->fileset->first) + 1;
@@ -318,45 +318,45 @@ static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
         rv = refuse_hidden_domains(files, visible, have, true, em);
         rv = rv ? rv : refuse_hidden_domains(files, visible, have, false, em);
     }
-    rv = rv ? rv : filelist_search(files, visible, reader_has_all_before, (void *)have, &at, em);
+    rv = rv ? rv : filelist_search(files, visible, iterator_has_all_before, (void *)have, &at, em);
     if (rv == E_NOTFOUND ||
         (!rv && fileset_place(sub->fileset, sub->fileset->first + at) == FILE_LOST)) {
         filelist_get(files, filelist_after_gap(files), &oldest);
-        return err_set(em, READER_PURGED,
+        return err_set(em, ITERATOR_PURGED,
                        "the requested transactions were purged: %s is the oldest file",
                        oldest.name);
     }
     return rv ? rv : fileset_at(sub->fileset, at, entry, em);
 }
 
-int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct reader **out,
-                     struct errmsg *em)
+int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct iterator **out,
+                       struct errmsg *em)
 {
     struct fileset_entry entry;
     bool mariadb = gtid_set_flavour(have) == FLAVOUR_MARIADB;
     *out = NULL;
-    struct reader *r = reader_new(sub);
+    struct iterator *r = iterator_new(sub);
     int rv;
     r->by_gtid = true;
     r->have = mariadb ? NULL : gtid_set_copy(have);
     do {
         rv = find_start_file(sub, have, &entry, em);
         if (rv) {
-            reader_close(r);
+            iterator_close(r);
             return rv;
         }
-        rv = reader_open_file(r, entry.file, em);
+        rv = iterator_open_file(r, entry.file, em);
         fileset_entry_drop(&entry);
-    } while (rv == READER_PURGED);
+    } while (rv == ITERATOR_PURGED);
     if (!rv && mariadb) {
         r->arriving = r->file->era > 1;
-        reader_await(r, have);
+        iterator_await(r, have);
     }
     if (!rv && !r->arriving) {
-        rv = reader_find_jump(r, em);
+        rv = iterator_find_jump(r, em);
     }
     if (rv) {
-        reader_close(r);
+        iterator_close(r);
     } else {
         *out = r;
     }
@@ -367,18 +367,19 @@ int reader_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct 
 
 /* The result is the union of three parts: the state at the head of the file, the GTIDs up to the
  * last indexed offset before the requested position, and the GTIDs from that offset to the
- * position. Failure modes: the errors of reader_open_position, and errors while reading the
+ * position. Failure modes: the errors of iterator_open_position, and errors while reading the
  * remaining events. */
 
-/* Adds the GTIDs of the events from the reader's place up to `position`. */
-static int add_up_to(struct reader *r, uint64_t position, struct gtid_set *state, struct errmsg *em)
+/* Adds the GTIDs of the events from the iterator's place up to `position`. */
+static int add_up_to(struct iterator *r, uint64_t position, struct gtid_set *state,
+                     struct errmsg *em)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     struct event_gtid g;
     int rv = 0;
-    reader_cut_large(r, TXN_HEAD);
+    iterator_cut_large(r, TXN_HEAD);
     while (!rv && r->at < position) {
-        rv = reader_next(r, &ev, em);
+        rv = iterator_next(r, &ev, em);
         CHECK(rv != 0); /* not 0, because the position is visible */
         rv = rv < 0 ? rv : 0;
         if (!rv && ev.type == EVENT_MARIADB_GTID) {
@@ -395,30 +396,30 @@ static int add_up_to(struct reader *r, uint64_t position, struct gtid_set *state
 static int read_state_at_head(struct store_sub *sub, const struct fileset_file *file,
                               struct gtid_set **head, struct errmsg *em)
 {
-    struct reader *r;
-    struct reader_event ev;
+    struct iterator *r;
+    struct iterator_event ev;
     *head = NULL;
-    int rv = reader_open_position(sub, file->era, file->name, EVENT_MAGIC_SIZE, &r, em);
+    int rv = iterator_open_position(sub, file->era, file->name, EVENT_MAGIC_SIZE, &r, em);
     if (rv) {
         return rv;
     }
-    while (!*head && (rv = reader_next(r, &ev, em)) > 0 && !event_is_gtid(ev.type) &&
+    while (!*head && (rv = iterator_next(r, &ev, em)) > 0 && !event_is_gtid(ev.type) &&
            strcmp(ev.file, file->name) == 0) {
         if (ev.type == EVENT_GTID_LIST) {
             *head = gtid_set_new(FLAVOUR_MARIADB);
             rv = event_gtid_list_read(&r->format, ev.bytes, ev.n, *head, NULL, em);
         }
     }
-    reader_close(r);
-    return rv < 0 && rv != READER_ERA_END ? rv : 0;
+    iterator_close(r);
+    return rv < 0 && rv != ITERATOR_ERA_END ? rv : 0;
 }
 
-int reader_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
-                    struct gtid_set **state, struct errmsg *em)
+int iterator_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
+                      struct gtid_set **state, struct errmsg *em)
 {
-    struct reader *r, *from;
+    struct iterator *r, *from;
     *state = NULL;
-    int rv = reader_open_position(sub, 0, file, position, &r, em);
+    int rv = iterator_open_position(sub, 0, file, position, &r, em);
     if (rv) {
         return rv;
     }
@@ -426,17 +427,17 @@ int reader_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
     struct gtid_set *set = NULL;
     rv = read_state_at_head(sub, r->file, &set, em);
     set = set ? set : gtid_set_new(FLAVOUR_MARIADB);
-    rv = rv ? rv : reader_find_state(r, position, em);
+    rv = rv ? rv : iterator_find_state(r, position, em);
     if (!rv && r->jump.offset) {
         place = r->jump.offset;
         rv = gtid_set_union(set, r->jump_state);
     }
-    rv = rv ? rv : reader_open_position(sub, r->file->era, file, place, &from, em);
+    rv = rv ? rv : iterator_open_position(sub, r->file->era, file, place, &from, em);
     if (!rv) {
         rv = add_up_to(from, position, set, em);
-        reader_close(from);
+        iterator_close(from);
     }
-    reader_close(r);
+    iterator_close(r);
     if (rv) {
         gtid_set_free(set);
     } else {
@@ -445,11 +446,11 @@ int reader_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
     return rv;
 }
 
-int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                     struct reader **out, struct errmsg *em)
+int iterator_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
+                       struct iterator **out, struct errmsg *em)
 {
-    int rv = reader_open_position(sub, era, file, position, out, em);
-    struct reader *r = *out;
+    int rv = iterator_open_position(sub, era, file, position, out, em);
+    struct iterator *r = *out;
     if (rv || !r->held) {
         return rv;
     }
@@ -460,19 +461,19 @@ int reader_open_once(struct store_sub *sub, uint64_t era, const char *file, uint
     }
     LOCAL_GTIDS(state) = NULL;
     LOCAL_STR(name) = mem_printf("%llu/%s", (unsigned long long)r->file->era, r->file->name);
-    rv = reader_gtids_at(sub, name, position, &state, em);
+    rv = iterator_gtids_at(sub, name, position, &state, em);
     if (rv) {
-        reader_close(r);
+        iterator_close(r);
         *out = NULL;
     } else {
-        reader_await_rest(r, state);
+        iterator_await_rest(r, state);
     }
     return rv;
 }
 
-int reader_open_next_once(const struct reader *ended, struct reader **out, struct errmsg *em)
+int iterator_open_next_once(const struct iterator *ended, struct iterator **out, struct errmsg *em)
 {
     struct filelist_file next;
     find_next_era(ended, &next);
-    return reader_open_once(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
+    return iterator_open_once(ended->sub, next.era, next.name, EVENT_MAGIC_SIZE, out, em);
 }

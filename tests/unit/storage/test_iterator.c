@@ -1,6 +1,6 @@
-/* test_reader.c: readers return the events of the sample files. They can start anywhere, return
+/* test_iterator.c: iterators return the events of the sample files. They can start anywhere, return
  * only complete transactions, and leave out what the replica has. */
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
@@ -41,11 +41,11 @@ static void gone(struct store_sub *sub)
 }
 
 /* For next_whole. With `on`, it takes events from runs: a run is a number of whole transactions
- * that the reader returns at once. */
+ * that the iterator returns at once. */
 static struct {
     bool on;
     unsigned n; /* runs so far */
-    struct reader_run run;
+    struct iterator_run run;
     size_t at; /* offset of the next event in `run` */
     struct txn txn;
 } runs;
@@ -97,7 +97,7 @@ static void fill(struct fix *f, const char *dir, unsigned first, unsigned n)
 
 /* ---- expected events ---- */
 
-/* The events that a reader must return: those that wanted() accepts, from event number `event`
+/* The events that an iterator must return: those that wanted() accepts, from event number `event`
  * of file number `file` on. */
 struct expect {
     struct fix *f;
@@ -132,7 +132,7 @@ static const struct binlog_event *next_expected(struct expect *e, const struct b
     return NULL;
 }
 
-static bool same_event(const struct reader_event *got, const struct binlog *b,
+static bool same_event(const struct iterator_event *got, const struct binlog *b,
                        const struct binlog_event *want)
 {
     return got->start == want->start && got->end == want->end &&
@@ -159,7 +159,7 @@ static void cut_from(size_t size, size_t piece)
     cuts.cut = 0;
 }
 
-static int next_of_run(struct reader *r, struct reader_event *ev, struct errmsg *em)
+static int next_of_run(struct iterator *r, struct iterator_event *ev, struct errmsg *em)
 {
     static const bool none[256];
     struct event_header h;
@@ -167,7 +167,7 @@ static int next_of_run(struct reader *r, struct reader_event *ev, struct errmsg 
     size_t n;
     uint64_t at;
     if (runs.at == runs.run.n) {
-        int rv = reader_next_run(r, SIZE_MAX, none, &runs.run, em);
+        int rv = iterator_next_run(r, SIZE_MAX, none, &runs.run, em);
         if (rv != 1) {
             return rv;
         }
@@ -177,19 +177,19 @@ static int next_of_run(struct reader *r, struct reader_event *ev, struct errmsg 
     }
     const uint8_t *event = runs.run.bytes + runs.at;
     UNIT_REQUIRE(event_peek(event, runs.run.n - runs.at, &h, em) == 0);
-    int where = txn_feed(&runs.txn, reader_format(r, &fde, &n), event, h.size, em);
-    *ev = (struct reader_event){.bytes = event,
-                                .n = h.size,
-                                .type = h.type,
-                                .start = runs.run.end - runs.run.n + runs.at,
-                                .ends_transaction = where == TXN_END};
+    int where = txn_feed(&runs.txn, iterator_format(r, &fde, &n), event, h.size, em);
+    *ev = (struct iterator_event){.bytes = event,
+                                  .n = h.size,
+                                  .type = h.type,
+                                  .start = runs.run.end - runs.run.n + runs.at,
+                                  .ends_transaction = where == TXN_END};
     ev->end = ev->start + h.size;
-    reader_where(r, &ev->era, &ev->file, &at);
+    iterator_where(r, &ev->era, &ev->file, &at);
     runs.at += h.size;
     return 1;
 }
 
-static int next_whole(struct reader *r, struct reader_event *ev, struct errmsg *em)
+static int next_whole(struct iterator *r, struct iterator_event *ev, struct errmsg *em)
 {
     const uint8_t *bytes;
     size_t n;
@@ -197,14 +197,14 @@ static int next_whole(struct reader *r, struct reader_event *ev, struct errmsg *
     if (rv) {
         return rv;
     }
-    reader_cut_large(r, cuts.size);
-    rv = reader_next(r, ev, em);
+    iterator_cut_large(r, cuts.size);
+    rv = iterator_next(r, ev, em);
     if (rv != 1 || !ev->in_pieces) {
         return rv;
     }
     buf_reset(&cuts.event);
     while (rv == 1 && cuts.event.len < ev->n) {
-        rv = reader_next_piece(r, cuts.piece, &bytes, &n, em);
+        rv = iterator_next_piece(r, cuts.piece, &bytes, &n, em);
         UNIT_REQUIRE(rv || (n > 0 && n <= cuts.piece));
         buf_bytes(&cuts.event, bytes, n);
         rv = rv ? rv : 1;
@@ -214,9 +214,9 @@ static int next_whole(struct reader *r, struct reader_event *ev, struct errmsg *
     return rv;
 }
 
-static bool reads_as_expected(struct reader *r, struct expect *e)
+static bool reads_as_expected(struct iterator *r, struct expect *e)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em = {""};
     const struct binlog *b = NULL, *last = NULL;
     int rv;
@@ -239,7 +239,7 @@ static bool reads_as_expected(struct reader *r, struct expect *e)
         e->shown++;
     }
     if (rv < 0) {
-        fprintf(stderr, "reader: %s\n", em.text);
+        fprintf(stderr, "iterator: %s\n", em.text);
     }
     return rv == 0 && next_expected(e, &b) == NULL;
 }
@@ -257,7 +257,7 @@ static void reads_all_files_of_all_servers(void)
                    {"mariadb-11.8-all-events", 1, 2}};
     for (size_t i = 0; i < sizeof samples / sizeof *samples; i++) {
         struct fix f;
-        struct reader *r;
+        struct iterator *r;
         char name[32];
         snprintf(name, sizeof name, "all%zu", i);
         open_fix(&f, name);
@@ -266,11 +266,11 @@ static void reads_all_files_of_all_servers(void)
             /* First whole events, then smaller and larger pieces. */
             cut_from(piece > 3 ? 30 : 0, piece);
             struct expect e = {.f = &f, .wanted = all};
-            UNIT_REQUIRE(reader_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
+            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
             UNIT_TRUE(reads_as_expected(r, &e));
             UNIT_TRUE(e.shown > 10);
             UNIT_TRUE(runs.on || (cuts.cut > 0) == (piece > 3));
-            reader_close(r);
+            iterator_close(r);
         }
         cut_from(0, 0);
         close_fix(&f);
@@ -286,22 +286,23 @@ static void any_event_is_a_start(void)
     const struct binlog *b = f.files[0];
     bool right = true, refused = true;
     for (size_t i = 0; i < b->n_events; i++) {
-        struct reader *r = NULL;
+        struct iterator *r = NULL;
         struct expect e = {.f = &f, .event = i, .wanted = all};
         const uint8_t *fde;
         size_t n;
         uint64_t era, at;
         const char *file;
-        right = right && reader_open_position(&f.sub, 1, b->name, b->events[i].start, &r, &em) == 0;
+        right = right &&
+                iterator_open_position(&f.sub, 1, b->name, b->events[i].start, &r, &em) == 0;
         UNIT_REQUIRE(right);
-        reader_where(r, &era, &file, &at);
+        iterator_where(r, &era, &file, &at);
         right = right && era == 1 && strcmp(file, b->name) == 0 && at == b->events[i].start;
-        right = right && (i == 0 || (reader_format(r, &fde, &n) && n == b->events[0].end - 4 &&
+        right = right && (i == 0 || (iterator_format(r, &fde, &n) && n == b->events[0].end - 4 &&
                                      memcmp(fde, b->bytes + 4, n) == 0));
         right = right && reads_as_expected(r, &e);
-        reader_close(r);
-        refused = refused && reader_open_position(&f.sub, 1, b->name, b->events[i].start + 1, &r,
-                                                  &em) == READER_BAD_POSITION;
+        iterator_close(r);
+        refused = refused && iterator_open_position(&f.sub, 1, b->name, b->events[i].start + 1, &r,
+                                                    &em) == ITERATOR_BAD_POSITION;
         refused = refused && !r;
     }
     UNIT_TRUE(right);
@@ -312,39 +313,43 @@ static void any_event_is_a_start(void)
 static void wrong_starts_are_told_apart(void)
 {
     struct fix f;
-    struct reader *r;
+    struct iterator *r;
     struct errmsg em;
     open_fix(&f, "wrong");
-    UNIT_INT(reader_open_position(&f.sub, 0, "", 4, &r, &em), READER_NOT_YET);
+    UNIT_INT(iterator_open_position(&f.sub, 0, "", 4, &r, &em), ITERATOR_NOT_YET);
     fill(&f, "mysql-9.7-all-events", 1, 2);
-    UNIT_INT(reader_open_position(&f.sub, 0, "mysql-bin.000003", 4, &r, &em), READER_UNKNOWN_FILE);
-    UNIT_INT(reader_open_position(&f.sub, 2, "mysql-bin.000001", 4, &r, &em), READER_UNKNOWN_FILE);
-    UNIT_INT(reader_open_position(&f.sub, 0, "mysql-bin.000001", 3, &r, &em), READER_BAD_POSITION);
-    UNIT_INT(reader_open_position(&f.sub, 0, "mysql-bin.000001", f.files[0]->n + 1, &r, &em),
-             READER_BEYOND);
-    UNIT_INT(reader_open_position(&f.sub, 0, "mysql-bin.000002", f.files[1]->n + 1, &r, &em),
-             READER_BEYOND);
+    UNIT_INT(iterator_open_position(&f.sub, 0, "mysql-bin.000003", 4, &r, &em),
+             ITERATOR_UNKNOWN_FILE);
+    UNIT_INT(iterator_open_position(&f.sub, 2, "mysql-bin.000001", 4, &r, &em),
+             ITERATOR_UNKNOWN_FILE);
+    UNIT_INT(iterator_open_position(&f.sub, 0, "mysql-bin.000001", 3, &r, &em),
+             ITERATOR_BAD_POSITION);
+    UNIT_INT(iterator_open_position(&f.sub, 0, "mysql-bin.000001", f.files[0]->n + 1, &r, &em),
+             ITERATOR_BEYOND);
+    UNIT_INT(iterator_open_position(&f.sub, 0, "mysql-bin.000002", f.files[1]->n + 1, &r, &em),
+             ITERATOR_BEYOND);
     UNIT_TRUE(strstr(em.text, "mysql-bin.000002") != NULL);
     struct expect e = {.f = &f, .file = 1, .wanted = all};
-    UNIT_REQUIRE(reader_open_position(&f.sub, 0, "mysql-bin.000001", f.files[0]->n, &r, &em) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "mysql-bin.000001", f.files[0]->n, &r, &em) ==
+                 0);
     UNIT_TRUE(reads_as_expected(r, &e)); /* the end of one file is the beginning of the next */
-    reader_close(r);
+    iterator_close(r);
     close_fix(&f);
 }
 
 static void nothing_is_shown_before_it_is_whole(void)
 {
     struct fix f;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     open_fix(&f, "whole");
     const struct binlog *b = load(&f, "mysql-9.7-all-events", "mysql-bin.000001");
     bool right = true;
     size_t shown = 0;
     store_file(f.store, ++f.index, 0, 1, b->name, b->state_before);
     test_env_run(f.loop);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 0, b->name, 4, &r, NULL) == 0);
-    UNIT_INT(reader_next(r, &ev, NULL), 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, b->name, 4, &r, NULL) == 0);
+    UNIT_INT(iterator_next(r, &ev, NULL), 0);
     for (uint64_t at = 4; at < b->n;) {
         uint64_t n = b->n - at < 97 ? b->n - at : 97;
         uint64_t boundary = binlog_boundary(b, at + n);
@@ -354,7 +359,7 @@ static void nothing_is_shown_before_it_is_whole(void)
         at += n;
         test_env_run(f.loop);
         right = right && (f.changes > before) == moves;
-        while (reader_next(r, &ev, NULL) == 1) {
+        while (iterator_next(r, &ev, NULL) == 1) {
             right = right && shown < b->n_events && same_event(&ev, b, &b->events[shown]) &&
                     ev.end <= boundary;
             shown++;
@@ -363,20 +368,20 @@ static void nothing_is_shown_before_it_is_whole(void)
     }
     UNIT_TRUE(right);
     UNIT_UINT(shown, b->n_events);
-    reader_close(r);
+    iterator_close(r);
     close_fix(&f);
 }
 
-static void readers_follow_a_growing_log(void)
+static void iterators_follow_a_growing_log(void)
 {
     struct fix f;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     size_t shown = 0, file = 0;
     bool right = true;
     open_fix(&f, "growing");
     for (unsigned i = 1; i <= 2; i++) {
-        /* All jobs are given at once. The reader runs whenever it hears of a change. */
+        /* All jobs are given at once. The iterator runs whenever it hears of a change. */
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06u", i);
         binlog_put(f.store, load(&f, "mariadb-11.8-all-events", name), 1, 111, &f.index);
@@ -388,9 +393,9 @@ static void readers_follow_a_growing_log(void)
         }
         seen = f.changes;
         if (!r) {
-            UNIT_REQUIRE(reader_open_position(&f.sub, 0, "", 4, &r, NULL) == 0);
+            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "", 4, &r, NULL) == 0);
         }
-        while (reader_next(r, &ev, NULL) == 1) {
+        while (iterator_next(r, &ev, NULL) == 1) {
             if (shown == f.files[file]->n_events) {
                 file++;
                 shown = 0;
@@ -402,7 +407,7 @@ static void readers_follow_a_growing_log(void)
     UNIT_TRUE(right);
     UNIT_UINT(file, 1);
     UNIT_UINT(shown, f.files[1]->n_events);
-    reader_close(r);
+    iterator_close(r);
     close_fix(&f);
 }
 
@@ -458,7 +463,7 @@ static struct gtid_set *sent(const struct gtid_set *state)
     return set;
 }
 
-/* A replica may have any number of transactions. The reader must begin with the newest file
+/* A replica may have any number of transactions. The iterator must begin with the newest file
  * before which the replica lacks nothing, and return exactly what is missing. */
 static void starts_everywhere(const char *name, const char *dir, unsigned first, unsigned n_files)
 {
@@ -471,7 +476,7 @@ static void starts_everywhere(const char *name, const char *dir, unsigned first,
     bool right = true;
     unsigned marks = 0;
     for (p.n = 0; p.n <= p.n_ends && right; p.n++) {
-        struct reader *r = NULL;
+        struct iterator *r = NULL;
         if (p.n > 0) {
             UNIT_INT(gtid_set_add(state, &p.ends[p.n - 1]->gtid), 0);
         }
@@ -481,14 +486,14 @@ static void starts_everywhere(const char *name, const char *dir, unsigned first,
                gtid_set_subset(f.files[e.file + 1]->state_before, state)) {
             e.file++;
         }
-        right = right && reader_open_gtid(&f.sub, have, &r, NULL) == 0;
+        right = right && iterator_open_gtid(&f.sub, have, &r, NULL) == 0;
         UNIT_REQUIRE(right);
         right = right && reads_as_expected(r, &e);
         if (!right) {
             fprintf(stderr, "%s: with the first %zu of %zu transactions\n", dir, p.n, p.n_ends);
         }
         marks += e.marks;
-        reader_close(r);
+        iterator_close(r);
         gtid_set_free(have);
     }
     UNIT_TRUE(right);
@@ -528,16 +533,16 @@ static struct gtid_set *set_of(enum flavour flavour, const char *text)
 static void purged_transactions_are_missed(void)
 {
     struct fix f;
-    struct reader *r = NULL;
+    struct iterator *r = NULL;
     struct errmsg em;
     struct gtid_set *empty = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "purged");
-    UNIT_INT(reader_open_gtid(&f.sub, empty, &r, &em), READER_NOT_YET);
+    UNIT_INT(iterator_open_gtid(&f.sub, empty, &r, &em), ITERATOR_NOT_YET);
     fill(&f, "mysql-9.7-all-events", 2, 1);
-    UNIT_INT(reader_open_gtid(&f.sub, empty, &r, &em), READER_PURGED);
+    UNIT_INT(iterator_open_gtid(&f.sub, empty, &r, &em), ITERATOR_PURGED);
     UNIT_TRUE(r == NULL && strstr(em.text, "mysql-bin.000002") != NULL);
-    UNIT_INT(reader_open_gtid(&f.sub, f.files[0]->state_before, &r, &em), 0);
-    reader_close(r);
+    UNIT_INT(iterator_open_gtid(&f.sub, f.files[0]->state_before, &r, &em), 0);
+    iterator_close(r);
     gtid_set_free(empty);
     close_fix(&f);
 
@@ -547,21 +552,21 @@ static void purged_transactions_are_missed(void)
     fill(&g, "mariadb-10.11-all-events", 2, 1);
     struct gtid_set *nothing = gtid_set_new(FLAVOUR_MARIADB);
     /* The replica lacks transactions that were in older files. */
-    UNIT_INT(reader_open_gtid(&g.sub, nothing, &r, &em), READER_PURGED);
-    UNIT_INT(reader_open_gtid(&g.sub, old, &r, &em), READER_PURGED);
+    UNIT_INT(iterator_open_gtid(&g.sub, nothing, &r, &em), ITERATOR_PURGED);
+    UNIT_INT(iterator_open_gtid(&g.sub, old, &r, &em), ITERATOR_PURGED);
     gtid_set_free(nothing);
     gtid_set_free(old);
     close_fix(&g);
 }
 
-/* A replica that has all transactions gets none. The reader must say that it left some out, and
+/* A replica that has all transactions gets none. The iterator must say that it left some out, and
  * where they ended. */
 static void a_level_replica_gets_no_transaction(void)
 {
     struct fix f;
     struct first_n p;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     const char *file;
     uint64_t end;
     unsigned shown = 0;
@@ -572,46 +577,46 @@ static void a_level_replica_gets_no_transaction(void)
     for (size_t i = 0; i < p.n_ends; i++) {
         UNIT_INT(gtid_set_add(have, &p.ends[i]->gtid), 0);
     }
-    UNIT_INT(reader_open_gtid(&f.sub, have, &r, NULL), 0);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
     bool right = true;
-    while (reader_next(r, &ev, NULL) == 1) {
+    while (iterator_next(r, &ev, NULL) == 1) {
         shown++;
         right = right && !ev.ends_transaction && !event_is_gtid(ev.type);
     }
     const struct binlog_event *last = &f.files[0]->events[f.files[0]->n_events - 1];
     UNIT_TRUE(right && shown >= 2);
     /* If the file ends with a ROTATE, that event has already said it. */
-    UNIT_TRUE(reader_take_skipped(r, &file, &end) == last->in_txn);
-    UNIT_TRUE(!reader_take_skipped(r, &file, &end));
-    reader_close(r);
+    UNIT_TRUE(iterator_take_skipped(r, &file, &end) == last->in_txn);
+    UNIT_TRUE(!iterator_take_skipped(r, &file, &end));
+    iterator_close(r);
     gtid_set_free(have);
     mem_free(p.ends);
     close_fix(&f);
 }
 
-/* Continues a reader by position in the next era. The first file there repeats what was held
+/* Continues an iterator by position in the next era. The first file there repeats what was held
  * before, so there is nothing to return yet. The second file is new and is returned whole. The
- * third file repeats old transactions again: for MySQL the reader leaves them out, but for
+ * third file repeats old transactions again: for MySQL the iterator leaves them out, but for
  * MariaDB it follows the order of the log and returns them. */
-static void goes_on_with_what_is_new(struct fix *f, const struct reader *ended,
+static void goes_on_with_what_is_new(struct fix *f, const struct iterator *ended,
                                      struct binlog *again, const char *dir, bool in_order)
 {
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     struct errmsg em;
     uint64_t era, at;
     const char *name;
     unsigned gtids = 0, want = 0;
     int rv;
-    UNIT_INT(reader_open_next_era(ended, &r, &em), 0);
-    UNIT_INT(reader_find_new(r, &em), 0);
+    UNIT_INT(iterator_open_next_era(ended, &r, &em), 0);
+    UNIT_INT(iterator_find_new(r, &em), 0);
     struct binlog *more = load(f, dir, "mysql-bin.000002");
     binlog_put(f->store, more, 2, 4000, &f->index);
     snprintf(again->name, sizeof again->name, "mysql-bin.000009");
     binlog_put(f->store, again, 2, 4000, &f->index);
     test_env_run(f->loop);
-    UNIT_INT(reader_find_new(r, &em), 1);
-    reader_where(r, &era, &name, &at);
+    UNIT_INT(iterator_find_new(r, &em), 1);
+    iterator_where(r, &era, &name, &at);
     UNIT_UINT(era, 2);
     UNIT_STR(name, "mysql-bin.000002");
     for (size_t i = 0; i < more->n_events; i++) {
@@ -621,17 +626,17 @@ static void goes_on_with_what_is_new(struct fix *f, const struct reader *ended,
         want += event_is_gtid(again->events[i].type);
     }
     UNIT_TRUE(want > 0);
-    UNIT_INT(reader_next(r, &ev, &em), 1);
+    UNIT_INT(iterator_next(r, &ev, &em), 1);
     UNIT_UINT(ev.start, at);
     do {
         gtids += event_is_gtid(ev.type);
-    } while ((rv = reader_next(r, &ev, &em)) == 1);
+    } while ((rv = iterator_next(r, &ev, &em)) == 1);
     UNIT_INT(rv, 0);
     UNIT_UINT(gtids, want);
-    reader_close(r);
+    iterator_close(r);
 }
 
-/* The first file of the new source repeats transactions of the old era. A reader by GTID must
+/* The first file of the new source repeats transactions of the old era. An iterator by GTID must
  * return each transaction once. */
 static void a_new_era_repeats_nothing(void)
 {
@@ -643,8 +648,8 @@ static void a_new_era_repeats_nothing(void)
     for (size_t i = 0; i < 2; i++) {
         struct fix f;
         struct first_n p;
-        struct reader *r = NULL;
-        struct reader_event ev;
+        struct iterator *r = NULL;
+        struct iterator_event ev;
         struct errmsg em;
         unsigned ends = 0, files = 0;
         open_fix(&f, i ? "era-mariadb" : "era-mysql");
@@ -665,10 +670,10 @@ static void a_new_era_repeats_nothing(void)
         again->state_before = own;
         test_env_run(f.loop);
         struct gtid_set *nothing = gtid_set_new(kinds[i].flavour);
-        UNIT_INT(reader_open_gtid(&f.sub, nothing, &r, &em), 0);
+        UNIT_INT(iterator_open_gtid(&f.sub, nothing, &r, &em), 0);
         uint64_t era = 0;
         int rv;
-        while ((rv = reader_next(r, &ev, &em)) == 1) {
+        while ((rv = iterator_next(r, &ev, &em)) == 1) {
             files += ev.new_file;
             ends += ev.ends_transaction;
             era = ev.era;
@@ -677,11 +682,11 @@ static void a_new_era_repeats_nothing(void)
         UNIT_UINT(files, 2);
         UNIT_UINT(era, 2);
         UNIT_UINT(ends, p.n_ends);
-        reader_close(r);
-        UNIT_INT(reader_open_position(&f.sub, 1, "mysql-bin.000001", f.files[0]->n, &r, &em), 0);
-        UNIT_INT(reader_next(r, &ev, &em), READER_ERA_END);
+        iterator_close(r);
+        UNIT_INT(iterator_open_position(&f.sub, 1, "mysql-bin.000001", f.files[0]->n, &r, &em), 0);
+        UNIT_INT(iterator_next(r, &ev, &em), ITERATOR_ERA_END);
         goes_on_with_what_is_new(&f, r, again, kinds[i].dir, kinds[i].flavour == FLAVOUR_MARIADB);
-        reader_close(r);
+        iterator_close(r);
         gtid_set_free(nothing);
         gtid_set_free(state);
         mem_free(p.ends);
@@ -702,7 +707,7 @@ static void flip(const char *path, uint64_t at)
     fclose(file);
 }
 
-/* Flips a bit in every third byte, one at a time. The reader must return the events before the
+/* Flips a bit in every third byte, one at a time. The iterator must return the events before the
  * damage, and never the damaged event. */
 static void look_at_flips(const char *name)
 {
@@ -714,22 +719,22 @@ static void look_at_flips(const char *name)
     char *path = mem_printf("%s/binlog/1/%s", f.dir, b->name);
     bool right = true, told = true;
     for (uint64_t at = 4; at < b->n && right; at += 3) {
-        struct reader *r = NULL;
-        struct reader_event ev;
+        struct iterator *r = NULL;
+        struct iterator_event ev;
         size_t shown = 0;
         int rv;
         flip(path, at);
-        UNIT_REQUIRE(reader_open_position(&f.sub, 0, b->name, 4, &r, &em) == 0);
+        UNIT_REQUIRE(iterator_open_position(&f.sub, 0, b->name, 4, &r, &em) == 0);
         while ((rv = next_whole(r, &ev, &em)) == 1) {
             right = right && same_event(&ev, b, &b->events[shown]) && ev.end <= at;
             shown++;
         }
-        told = told && rv == READER_CORRUPT && strstr(em.text, path);
+        told = told && rv == ITERATOR_CORRUPT && strstr(em.text, path);
         right = right && rv < 0 && b->events[shown].start <= at && b->events[shown].end > at;
         if (!right || !told) {
             fprintf(stderr, "bit at %llu: %d %s\n", (unsigned long long)at, rv, em.text);
         }
-        reader_close(r);
+        iterator_close(r);
         store_sub_forget_parts(&f.sub);
         flip(path, at);
     }
@@ -757,23 +762,23 @@ static void a_short_file_is_told(void)
 {
     struct fix f;
     struct errmsg em;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     open_fix(&f, "short");
     fill(&f, "mysql-9.7-all-events", 2, 1);
     const struct binlog *b = f.files[0];
     char *path = mem_printf("%s/binlog/1/%s", f.dir, b->name);
     UNIT_REQUIRE(truncate(path, (off_t)b->n - 7) == 0);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 0, b->name, 4, &r, &em) == 0);
-    int rv = reader_next(r, &ev, &em);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, b->name, 4, &r, &em) == 0);
+    int rv = iterator_next(r, &ev, &em);
     while (rv == 1) {
-        rv = reader_next(r, &ev, &em);
+        rv = iterator_next(r, &ev, &em);
     }
-    UNIT_INT(rv, READER_CORRUPT);
+    UNIT_INT(rv, ITERATOR_CORRUPT);
     UNIT_TRUE(strstr(em.text, "the file ends before") != NULL);
-    reader_close(r);
+    iterator_close(r);
     UNIT_REQUIRE(unlink(path) == 0);
-    UNIT_INT(reader_open_position(&f.sub, 0, b->name, 4, &r, &em), READER_CORRUPT);
+    UNIT_INT(iterator_open_position(&f.sub, 0, b->name, 4, &r, &em), ITERATOR_CORRUPT);
     mem_free(path);
     close_fix(&f);
 }
@@ -794,12 +799,12 @@ static void put_event(struct buf *out, uint8_t type, const void *body, size_t n)
     event_crc_set(out->data + at, n + 23);
 }
 
-/* Events larger than the reader's buffer, and small ones after them. */
+/* Events larger than the iterator's buffer, and small ones after them. */
 static void large_events_pass(void)
 {
     struct fix f;
-    struct reader *r = NULL;
-    struct reader_event ev;
+    struct iterator *r = NULL;
+    struct iterator_event ev;
     struct buf file;
     struct errmsg em;
     static uint8_t body[9 << 20];
@@ -824,14 +829,14 @@ static void large_events_pass(void)
     test_env_run(f.loop);
     /* First whole events, then events in pieces, then some of which the pieces are not read. */
     for (unsigned i = 0; i < 3; i++) {
-        UNIT_INT(reader_open_position(&f.sub, 0, "", b->events[1].end, &r, &em), 0);
+        UNIT_INT(iterator_open_position(&f.sub, 0, "", b->events[1].end, &r, &em), 0);
         size_t shown = 0;
         bool right = true;
         int rv = 1;
         cut_from(i > 0 ? 262144 : 0, 100000);
         while (rv == 1) {
             bool dropped = i == 2 && shown % 2;
-            rv = dropped ? reader_next(r, &ev, &em) : next_whole(r, &ev, &em);
+            rv = dropped ? iterator_next(r, &ev, &em) : next_whole(r, &ev, &em);
             right = right && (rv != 1 || (shown < n_sizes && ev.end == ends[shown]));
             right = right &&
                     (rv != 1 || !memcmp(ev.bytes, file.data + ev.start, dropped ? 19 : ev.n));
@@ -843,7 +848,7 @@ static void large_events_pass(void)
         UNIT_TRUE(right);
         UNIT_UINT(shown, n_sizes);
         UNIT_UINT(cuts.cut, i == 0 ? 0 : i == 1 ? 4 : 2);
-        reader_close(r);
+        iterator_close(r);
     }
     cut_from(0, 0);
     buf_free(&file);
@@ -858,7 +863,7 @@ static void runs_are_the_same_events(void)
     runs.on = true;
     reads_all_files_of_all_servers();
     any_event_is_a_start();
-    readers_follow_a_growing_log();
+    iterators_follow_a_growing_log();
     gtid_start_at_each_transaction_of_mysql_9_7();
     gtid_start_at_each_transaction_of_mariadb_10_11();
     a_new_era_repeats_nothing();
@@ -873,9 +878,9 @@ static void a_reset_does_not_hurt_who_reads(void)
     enum { SIZE = 600000 }; /* bytes; enough to look for the hashes of blocks */
     static const bool none[256];
     struct fix f;
-    struct reader *r;
-    struct reader_event ev;
-    struct reader_run run;
+    struct iterator *r;
+    struct iterator_event ev;
+    struct iterator_run run;
     struct errmsg em = {""};
     struct binlog *b = binlog_load("mysql-9.7-all-events", "mysql-bin.000002");
     size_t first = 0, last = b->n_events - 1;
@@ -895,22 +900,22 @@ static void a_reset_does_not_hurt_who_reads(void)
     struct binlog *large = binlog_made("mysql-bin.000002", file.data, file.len);
     binlog_put(f.store, large, 1, 3000, &f.index);
     test_env_run(f.loop);
-    UNIT_REQUIRE(reader_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
-    UNIT_INT(reader_next(r, &ev, &em), 1);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
+    UNIT_INT(iterator_next(r, &ev, &em), 1);
     store_reset(f.store, ++f.index, "kept");
     test_env_run(f.loop);
-    UNIT_INT(reader_next(r, &ev, &em), 1); /* PREVIOUS_GTIDS */
-    UNIT_INT(reader_next_run(r, SIZE_MAX, none, &run, &em), 1);
+    UNIT_INT(iterator_next(r, &ev, &em), 1); /* PREVIOUS_GTIDS */
+    UNIT_INT(iterator_next_run(r, SIZE_MAX, none, &run, &em), 1);
     UNIT_TRUE(run.events > 10);
-    reader_close(r);
+    iterator_close(r);
     binlog_free(large);
     binlog_free(b);
     close_fix(&f);
 }
 
-UNIT_MAIN("reader", UNIT_TEST(reads_all_files_of_all_servers), UNIT_TEST(any_event_is_a_start),
+UNIT_MAIN("iterator", UNIT_TEST(reads_all_files_of_all_servers), UNIT_TEST(any_event_is_a_start),
           UNIT_TEST(wrong_starts_are_told_apart), UNIT_TEST(nothing_is_shown_before_it_is_whole),
-          UNIT_TEST(readers_follow_a_growing_log),
+          UNIT_TEST(iterators_follow_a_growing_log),
           UNIT_TEST(gtid_start_at_each_transaction_of_mysql_9_7),
           UNIT_TEST(gtid_start_at_each_transaction_of_mysql_5_6),
           UNIT_TEST(gtid_start_at_each_transaction_of_mariadb_10_11),

@@ -1,21 +1,21 @@
-/* reader_window.c: provides the bytes of the file and its index. It also compares bytes that a
- * reader is about to return with the hashes that were stored when they were written.
+/* iterator_window.c: provides the bytes of the file and its index. It also compares bytes that an
+ * iterator is about to return with the hashes that were stored when they were written.
  *
  * Happy path: large reads go into one window (storage/scan.h), which moves over the file.
  *
  * An event normally has a checksum, which is checked before the event is returned, so no hash is
  * needed. But a source may write no checksums (binlog_checksum=NONE), and the pieces of a large
- * event are returned before its checksum has been read. In these cases the reader first reads and
+ * event are returned before its checksum has been read. In these cases the iterator first reads and
  * hashes the whole block, once for each block. It then reads the bytes again for the replica,
  * mostly from the page cache. Sealed files have hashes of all their bytes. For the newest file, the
- * reader knows the hashes of the whole blocks that existed when it loaded the index.
+ * iterator knows the hashes of the whole blocks that existed when it loaded the index.
  *
- * Failure modes: a hash mismatch is READER_CORRUPT. If nothing else can prove that the bytes are
- * right and the index is missing or damaged, the reader asks for a new index and returns
- * READER_WAITS; its owner tries again later. The new index is only made if the file has the
+ * Failure modes: a hash mismatch is ITERATOR_CORRUPT. If nothing else can prove that the bytes are
+ * right and the index is missing or damaged, the iterator asks for a new index and returns
+ * ITERATOR_WAITS; its owner tries again later. The new index is only made if the file has the
  * checksum that the cluster agreed on. A file that has become shorter, or a wrong checksum, is
- * READER_CORRUPT too. */
-#include "storage/reader_impl.h"
+ * ITERATOR_CORRUPT too. */
+#include "storage/iterator_impl.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -32,7 +32,7 @@ enum { PART = 64 << 10 };
 
 /* ---- the index ---- */
 
-int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em)
+int iterator_sealed_size(struct iterator *r, uint64_t *size, struct errmsg *em)
 {
     if (fileset_sealed_size(r->sub->fileset, r->file->ordinal, size)) {
         return 0;
@@ -42,8 +42,8 @@ int reader_sealed_size(struct reader *r, uint64_t *size, struct errmsg *em)
 
 /* Reads the index of the file. With `sealed`, an index that is incomplete or belongs to another
  * file is an error. */
-int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *data,
-                      struct errmsg *em)
+int iterator_load_index(struct iterator *r, bool sealed, uint64_t size, struct buf *data,
+                        struct errmsg *em)
 {
     const struct fileset_file *file = r->file;
     LOCAL_STR(path) = index_path(r->sub->store->index_dir, file->era, file->name);
@@ -55,15 +55,15 @@ int reader_load_index(struct reader *r, bool sealed, uint64_t size, struct buf *
     return rv;
 }
 
-int reader_indexing(const struct reader *r, struct errmsg *em)
+int iterator_indexing(const struct iterator *r, struct errmsg *em)
 {
-    return err_set(em, READER_WAITS, "the index of %s is being rebuilt; try again in a moment",
+    return err_set(em, ITERATOR_WAITS, "the index of %s is being rebuilt; try again in a moment",
                    r->file->name);
 }
 
 /* ---- hashes ---- */
 
-void reader_forget_hashes(struct reader *r)
+void iterator_forget_hashes(struct iterator *r)
 {
     mem_free(r->hashes.hash);
     memset(&r->hashes, 0, sizeof r->hashes);
@@ -71,7 +71,7 @@ void reader_forget_hashes(struct reader *r)
 
 /* Copies from the index the hashes of the file's blocks, but only up to offset `size`: later bytes
  * may still be cut and replaced by others. */
-static void reader_take_hashes(struct reader *r, const struct buf *index, uint64_t size)
+static void iterator_take_hashes(struct iterator *r, const struct buf *index, uint64_t size)
 {
     struct index_walk w;
     struct index_record record;
@@ -91,7 +91,7 @@ static void reader_take_hashes(struct reader *r, const struct buf *index, uint64
 }
 
 /* Loads the hashes from the index as it is now. */
-static int reader_load_hashes(struct reader *r, struct errmsg *em)
+static int iterator_load_hashes(struct iterator *r, struct errmsg *em)
 {
     const struct fileset_entry *end;
     uint64_t size;
@@ -102,17 +102,17 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
     }
     /* no file is visible, because a reset has moved them all away */
     if (!store_sub_visible_end(r->sub, &end, &size)) {
-        return err_set(em, READER_PURGED, "%s was moved away by a source reset", r->file->path);
+        return err_set(em, ITERATOR_PURGED, "%s was moved away by a source reset", r->file->path);
     }
     bool sealed = end->file->ordinal != r->file->ordinal;
-    int rv = sealed ? reader_sealed_size(r, &size, em) : 0;
+    int rv = sealed ? iterator_sealed_size(r, &size, em) : 0;
     if (rv) {
         return rv;
     }
     LOCAL_BUF(index, INDEX_MAX);
-    int there = reader_load_index(r, sealed, size, &index, NULL);
+    int there = iterator_load_index(r, sealed, size, &index, NULL);
     if (!there) {
-        reader_take_hashes(r, &index, size);
+        iterator_take_hashes(r, &index, size);
     }
     if (there && fileset_place(r->sub->fileset, r->file->ordinal) == FILE_ARCHIVED) {
         /* The file was purged with its index while it was open. The archive has both. */
@@ -120,17 +120,17 @@ static int reader_load_hashes(struct reader *r, struct errmsg *em)
         r->handle = cache_file_open(r->sub, r->file, NULL, r->by_gtid);
     } else if (there && sealed && bare) {
         return rebuild_ask(r->sub->store, r->file, size)
-                   ? reader_indexing(r, em)
-                   : err_set(em, READER_CORRUPT,
+                   ? iterator_indexing(r, em)
+                   : err_set(em, ITERATOR_CORRUPT,
                              "the file is damaged, and its events have no checksums");
     }
     r->hashes.known = true;
     return 0;
 }
 
-bool reader_find_block(struct reader *r, uint64_t at, uint64_t *start, uint64_t *end)
+bool iterator_find_block(struct iterator *r, uint64_t at, uint64_t *start, uint64_t *end)
 {
-    if (!r->hashes.known && reader_load_hashes(r, NULL)) {
+    if (!r->hashes.known && iterator_load_hashes(r, NULL)) {
         return false;
     }
     if (at >= r->hashes.size) {
@@ -142,7 +142,8 @@ bool reader_find_block(struct reader *r, uint64_t at, uint64_t *start, uint64_t 
     return true;
 }
 
-bool reader_block_is_sound(const struct reader *r, uint64_t start, const uint8_t *bytes, size_t n)
+bool iterator_block_is_sound(const struct iterator *r, uint64_t start, const uint8_t *bytes,
+                             size_t n)
 {
     XXH128_canonical_t sum;
     XXH128_canonicalFromHash(&sum, XXH3_128bits(bytes, n));
@@ -150,7 +151,7 @@ bool reader_block_is_sound(const struct reader *r, uint64_t start, const uint8_t
                   INDEX_HASH_SIZE) == 0;
 }
 
-static int compare_block_hash(struct reader *r, uint64_t block, uint64_t end, struct errmsg *em)
+static int compare_block_hash(struct iterator *r, uint64_t block, uint64_t end, struct errmsg *em)
 {
     uint8_t hash[INDEX_HASH_SIZE], *bytes = mem_array(PART, 1);
     uint64_t at = block * r->hashes.block;
@@ -161,7 +162,8 @@ static int compare_block_hash(struct reader *r, uint64_t block, uint64_t end, st
         size_t n = end - at < PART ? (size_t)(end - at) : PART, got;
         rv = env_pread(r->handle, bytes, n, at, &got, em);
         if (!rv && got != n) {
-            rv = err_set(em, READER_CORRUPT, "the file ends before %llu", (unsigned long long)end);
+            rv = err_set(em, ITERATOR_CORRUPT, "the file ends before %llu",
+                         (unsigned long long)end);
         }
         CHECK(rv || XXH3_128bits_update(sum, bytes, n) == XXH_OK);
         at += n;
@@ -170,17 +172,17 @@ static int compare_block_hash(struct reader *r, uint64_t block, uint64_t end, st
     XXH3_freeState(sum);
     mem_free(bytes);
     if (!rv && memcmp(hash, r->hashes.hash + block * INDEX_HASH_SIZE, INDEX_HASH_SIZE) != 0) {
-        rv = err_set(em, READER_CORRUPT, "checksum mismatch in bytes %llu to %llu",
+        rv = err_set(em, ITERATOR_CORRUPT, "checksum mismatch in bytes %llu to %llu",
                      (unsigned long long)(block * r->hashes.block), (unsigned long long)end);
     }
     return rv;
 }
 
-/* Compares the hashes of all blocks that have some of these bytes. READER_CORRUPT: a block is not
- * what was written. READER_WAITS: the hashes are not available yet; try again later. */
-static int reader_check_hashes(struct reader *r, uint64_t at, size_t n, struct errmsg *em)
+/* Compares the hashes of all blocks that have some of these bytes. ITERATOR_CORRUPT: a block is not
+ * what was written. ITERATOR_WAITS: the hashes are not available yet; try again later. */
+static int iterator_check_hashes(struct iterator *r, uint64_t at, size_t n, struct errmsg *em)
 {
-    int rv = r->hashes.known ? 0 : reader_load_hashes(r, em);
+    int rv = r->hashes.known ? 0 : iterator_load_hashes(r, em);
     uint64_t last = at + n < r->hashes.size ? at + n : r->hashes.size;
     if (at < r->hashes.from || at > r->hashes.to) {
         r->hashes.from = r->hashes.to = at;
@@ -196,15 +198,16 @@ static int reader_check_hashes(struct reader *r, uint64_t at, size_t n, struct e
 
 /* ---- bytes ---- */
 
-int reader_bytes(struct reader *r, uint64_t at, size_t n, const uint8_t **bytes, struct errmsg *em)
+int iterator_bytes(struct iterator *r, uint64_t at, size_t n, const uint8_t **bytes,
+                   struct errmsg *em)
 {
     /* will the bytes be returned without a checksum of their own, or before it is checked? */
     bool unchecked = r->fde.len > 0 && (r->format.checksum == CHECKSUM_NONE || r->rest.left > 0);
-    int rv = unchecked ? reader_check_hashes(r, at, n, em) : 0;
+    int rv = unchecked ? iterator_check_hashes(r, at, n, em) : 0;
     return rv ? rv : scan_window_load(&r->window, r->handle, at, n, r->limit, bytes, em);
 }
 
-void reader_free_buffer(struct reader *r)
+void iterator_free_buffer(struct iterator *r)
 {
     buf_free(&r->window.bytes);
     buf_free(&r->run_sizes);

@@ -1,10 +1,10 @@
-/* test_reader_position.c: which transactions a MariaDB replica gets after the cluster has changed
+/* test_iterator_position.c: which transactions a MariaDB replica gets after the cluster has changed
  * to another source.
  *
  * Each binlog file is written here as a list of GTIDs. The expected result is what a MariaDB
  * server would send a replica from a binlog with that content. A search (storage/search.h) follows
  * the same rule; for its tests a GTID may have a time, as in 0-1-5@1700. */
-#include "storage/reader.h"
+#include "storage/iterator.h"
 
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
@@ -104,7 +104,7 @@ static struct binlog *make(const struct file *f, unsigned number, const struct b
     return b;
 }
 
-/* ---- what readers return ---- */
+/* ---- what iterators return ---- */
 
 struct fix {
     struct env *loop, *worker;
@@ -155,19 +155,19 @@ static void close_fix(struct fix *f)
     test_env_free(f->loop);
 }
 
-static int show(struct reader *r, struct buf *out)
+static int show(struct iterator *r, struct buf *out)
 {
-    struct reader_event ev;
+    struct iterator_event ev;
     struct errmsg em = {""};
     struct gtid last = {.flavour = FLAVOUR_NONE};
     int rv;
-    while ((rv = reader_next(r, &ev, &em)) == 1) {
+    while ((rv = iterator_next(r, &ev, &em)) == 1) {
         const uint8_t *fde;
         size_t n;
         struct event_gtid g;
         char text[GTID_TEXT_SIZE];
         if (event_is_gtid(ev.type) &&
-            event_gtid_read(reader_format(r, &fde, &n), ev.bytes, ev.n, &g, NULL) == 0) {
+            event_gtid_read(iterator_format(r, &fde, &n), ev.bytes, ev.n, &g, NULL) == 0) {
             last = g.gtid;
         } else if (ev.type == EVENT_QUERY) { /* its GTID event must have come too */
             gtid_text(&last, text, sizeof text);
@@ -186,19 +186,19 @@ static void gives(const struct file *files, const char *start, const char *want)
     struct fix f;
     struct buf out;
     struct errmsg em = {""};
-    struct reader *r = NULL, *next = NULL;
+    struct iterator *r = NULL, *next = NULL;
     unsigned number;
     open_fix(&f, files);
     buf_init(&out, 1 << 16);
     if (sscanf(start, "end of %u", &number) == 1) {
         const struct binlog *b = f.files[number - 1];
-        UNIT_INT(reader_open_position(&f.sub, 0, b->name, b->n, &r, &em), 0);
+        UNIT_INT(iterator_open_position(&f.sub, 0, b->name, b->n, &r, &em), 0);
         int rv;
-        while ((rv = show(r, &out)) == READER_ERA_END &&
-               UNIT_INT(reader_open_next_era(r, &next, &em), 0) && next) {
-            reader_close(r);
+        while ((rv = show(r, &out)) == ITERATOR_ERA_END &&
+               UNIT_INT(iterator_open_next_era(r, &next, &em), 0) && next) {
+            iterator_close(r);
             r = next;
-            if (reader_find_new(r, &em) != 1) {
+            if (iterator_find_new(r, &em) != 1) {
                 rv = 0;
                 break;
             }
@@ -207,24 +207,24 @@ static void gives(const struct file *files, const char *start, const char *want)
     } else {
         bool strict = start[0] == '!';
         struct gtid_set *have = state_of(start + strict);
-        int rv = reader_open_gtid(&f.sub, have, &r, &em);
+        int rv = iterator_open_gtid(&f.sub, have, &r, &em);
         if (!rv && strict) {
-            reader_be_strict(r);
+            iterator_be_strict(r);
         }
         rv = rv ? rv : show(r, &out);
         if (rv) {
             buf_printf(&out, "%s%s", out.len ? " " : "",
-                       rv == READER_DIVERGED ? "diverged"
-                       : rv == READER_HOLE   ? "hole"
-                       : rv == READER_PURGED ? "purged"
-                                             : em.text);
+                       rv == ITERATOR_DIVERGED ? "diverged"
+                       : rv == ITERATOR_HOLE   ? "hole"
+                       : rv == ITERATOR_PURGED ? "purged"
+                                               : em.text);
         }
         gtid_set_free(have);
     }
     if (!UNIT_STR(buf_cstr(&out), want)) {
         fprintf(stderr, "  from %s\n", start);
     }
-    reader_close(r);
+    iterator_close(r);
     buf_free(&out);
     close_fix(&f);
 }
@@ -342,19 +342,19 @@ static void only_the_new_era_is_left(void)
 /* Appends the GTIDs that a search gets from this place on. */
 static void show_once(struct fix *f, const struct search_place *place, struct buf *out)
 {
-    struct reader *r = NULL, *next = NULL;
-    int rv = reader_open_once(&f->sub, place->era, place->file, place->offset, &r, NULL);
-    while (!rv && (rv = show(r, out)) == READER_ERA_END) {
-        rv = reader_open_next_once(r, &next, NULL);
-        reader_close(r);
+    struct iterator *r = NULL, *next = NULL;
+    int rv = iterator_open_once(&f->sub, place->era, place->file, place->offset, &r, NULL);
+    while (!rv && (rv = show(r, out)) == ITERATOR_ERA_END) {
+        rv = iterator_open_next_once(r, &next, NULL);
+        iterator_close(r);
         r = next;
     }
     UNIT_INT(rv, 0);
-    reader_close(r);
+    iterator_close(r);
 }
 
-/* `want` is what a reader from the beginning gets. One that begins before any other transaction has
- * to get exactly those of them that are not before it. */
+/* `want` is what an iterator from the beginning gets. One that begins before any other transaction
+ * has to get exactly those of them that are not before it. */
 static void expect_from_every_place(const struct file *files, const char *want)
 {
     struct fix f;
@@ -387,14 +387,14 @@ static void a_search_enters_an_era_whose_file_is_still_empty(void)
 {
     static const struct file files[] = {{1, "", "", "0-1-1 0-1-2"}, {.era = 0}};
     struct fix f;
-    struct reader *r;
+    struct iterator *r;
     LOCAL_BUF(out, 1 << 16);
     open_fix(&f, files);
     struct binlog *b = make(&(struct file){2, "0-1-2", "0-1-2", "0-2-3 0-2-4"}, 2, f.files[0]);
     f.files[f.n++] = b;
     store_file(f.store, ++f.index, 0, 2, b->name, b->state_before);
     test_env_run(f.loop);
-    UNIT_REQUIRE(reader_open_once(&f.sub, 2, b->name, STORE_MAGIC, &r, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_once(&f.sub, 2, b->name, STORE_MAGIC, &r, NULL) == 0);
     UNIT_INT(show(r, &out), 0);
 
     struct store_txns txns = binlog_txns(b, STORE_MAGIC, b->n);
@@ -403,7 +403,7 @@ static void a_search_enters_an_era_whose_file_is_still_empty(void)
     test_env_run(f.loop);
     UNIT_INT(show(r, &out), 0);
     UNIT_STR(buf_cstr(&out), "0-2-3 0-2-4");
-    reader_close(r);
+    iterator_close(r);
     close_fix(&f);
 }
 
@@ -479,11 +479,11 @@ static void gtids_are_found_where_they_are_first(void)
     UNIT_TRUE(!search_gtids(&f.sub, new, &place, NULL) && !strcmp(place.file, "bin.000003"));
     close_fix(&f);
     open_fix(&f, loaded + 1);
-    UNIT_INT(search_gtids(&f.sub, old, &place, NULL), READER_PURGED);
+    UNIT_INT(search_gtids(&f.sub, old, &place, NULL), ITERATOR_PURGED);
     close_fix(&f);
 }
 
-UNIT_MAIN("reader_position", UNIT_TEST(a_search_enters_an_era_whose_file_is_still_empty),
+UNIT_MAIN("iterator_position", UNIT_TEST(a_search_enters_an_era_whose_file_is_still_empty),
           UNIT_TEST(a_search_gets_each_transaction_once_wherever_it_begins),
           UNIT_TEST(a_time_is_found_although_eras_overlap_and_times_are_odd),
           UNIT_TEST(gtids_are_found_where_they_are_first), UNIT_TEST(the_load_of_a_dump_is_past),

@@ -1,36 +1,36 @@
-/* reader.c: reads the binlog files event by event, up to the watermark.
+/* iterator.c: reads the binlog files event by event, up to the watermark.
  *
  * Happy path: large reads fill a window over the file. They never pass the limit, which is the
- * watermark or the size of a sealed file. The reader takes each event from the window, checks it,
+ * watermark or the size of a sealed file. The iterator takes each event from the window, checks it,
  * gives it to the transaction tracker (protocol/binlog/txn.h), and returns it or skips it. At the
  * limit it reads the watermark again. If the watermark is in a later file, the current file is
- * sealed, and at its end the reader opens the next one.
+ * sealed, and at its end the iterator opens the next one.
  *
- * Starting point: the index of the file (storage/index.h) has places where a transaction ends. A
- * reader by position begins at the last such place before its position. A reader by GTID returns
- * the events before the first transaction, then jumps over transactions that the replica has. The
- * bytes before the new place and the event at it must agree with the index.
+ * Starting point: the index of the file (storage/index.h) has places where a transaction ends. An
+ * iterator by position begins at the last such place before its position. An iterator by GTID
+ * returns the events before the first transaction, then jumps over transactions that the replica
+ * has. The bytes before the new place and the event at it must agree with the index.
  *
- * Skipping: a reader by GTID skips whole transactions that the replica has.
- * - MySQL: those in `have`. Each transaction that the reader returns is added to `have`, so that a
- *   replica does not get it again if a later era has it too.
- * - MariaDB: in each domain, everything up to the replica's position (storage/reader_position.c).
+ * Skipping: an iterator by GTID skips whole transactions that the replica has.
+ * - MySQL: those in `have`. Each transaction that the iterator returns is added to `have`, so that
+ * a replica does not get it again if a later era has it too.
+ * - MariaDB: in each domain, everything up to the replica's position (storage/iterator_position.c).
  *
- * A reader by position that came from an older era skips the transactions that the cluster had
+ * An iterator by position that came from an older era skips the transactions that the cluster had
  * before the new era, by the same rules.
  *
  * A file that is only in the archive is read in the same way, but any read of it may have to be
- * repeated later (storage/cache_file.h). So no step changes the reader before it has its bytes.
+ * repeated later (storage/cache_file.h). So no step changes the iterator before it has its bytes.
  *
  * Failure modes: a file that is too short, an event that passes the limit, a wrong checksum and an
- * impossible sequence of events are READER_CORRUPT, with file and offset. The reader also reports
- * them to the loop. It returns the events before the damage (if they have no checksums, those
- * before the damaged block), and never all of the damaged event.
+ * impossible sequence of events are ITERATOR_CORRUPT, with file and offset. The iterator also
+ * reports them to the loop. It returns the events before the damage (if they have no checksums,
+ * those before the damaged block), and never all of the damaged event.
  *
- * If an event is skipped, the reader does not check its checksum (except for GTID events), and of a
- * large event it reads only the beginning. If an event is returned before its checksum is checked,
- * or has none, the reader checks the hashes in the index (storage/reader_window.c). */
-#include "storage/reader_impl.h"
+ * If an event is skipped, the iterator does not check its checksum (except for GTID events), and of
+ * a large event it reads only the beginning. If an event is returned before its checksum is
+ * checked, or has none, the iterator checks the hashes in the index (storage/iterator_window.c). */
+#include "storage/iterator_impl.h"
 
 #include "protocol/base/check.h"
 #include "storage/cache_file.h"
@@ -40,39 +40,39 @@
 
 /* Puts file and offset in front of the message. Invalid data counts as corruption, a failed read
  * does not. */
-int reader_at_fault(struct reader *r, int rv, struct errmsg *em)
+int iterator_at_fault(struct iterator *r, int rv, struct errmsg *em)
 {
-    if (reader_may_retry(rv)) {
+    if (iterator_may_retry(rv)) {
         return rv;
     }
     if (rv == E_MALFORMED || rv == E_UNSUPPORTED || rv == E_INVALID) {
-        rv = READER_CORRUPT;
+        rv = ITERATOR_CORRUPT;
     }
     rv = err_wrap(em, rv, "%s at %llu", r->file->path, (unsigned long long)r->at);
-    reader_tell_damage(r, rv, em);
+    iterator_tell_damage(r, rv, em);
     return rv;
 }
 
-void reader_tell_damage(const struct reader *r, int rv, const struct errmsg *em)
+void iterator_tell_damage(const struct iterator *r, int rv, const struct errmsg *em)
 {
-    if (rv == READER_CORRUPT && !cache_file_is(r->handle)) {
+    if (rv == ITERATOR_CORRUPT && !cache_file_is(r->handle)) {
         damage_report_file(r->sub->store, r->file->era, r->file->name, em);
     }
 }
 
 /* ---- files ---- */
 
-static void forget_jump(struct reader *r)
+static void forget_jump(struct iterator *r)
 {
     r->jump = (struct index_place){0};
     gtid_set_free(r->jump_state);
     r->jump_state = NULL;
 }
 
-void reader_close_file(struct reader *r)
+void iterator_close_file(struct iterator *r)
 {
     forget_jump(r);
-    reader_forget_hashes(r);
+    iterator_forget_hashes(r);
     env_close(r->handle);
     r->handle = NULL;
     fileset_file_unref(r->file);
@@ -80,7 +80,7 @@ void reader_close_file(struct reader *r)
 }
 
 /* Opens the bytes of a file, wherever they are now. */
-static int open_handle(struct reader *r, struct fileset_file *file, struct env_file **handle,
+static int open_handle(struct iterator *r, struct fileset_file *file, struct env_file **handle,
                        struct errmsg *em)
 {
     const struct fileset_entry *end;
@@ -96,18 +96,18 @@ static int open_handle(struct reader *r, struct fileset_file *file, struct env_f
     }
     switch (fileset_place(r->sub->fileset, file->ordinal)) {
     case FILE_ARCHIVED: *handle = cache_file_open(r->sub, file, r->handle, r->by_gtid); return 0;
-    case FILE_LOST: return err_set(em, READER_PURGED, "%s was purged", file->path);
+    case FILE_LOST: return err_set(em, ITERATOR_PURGED, "%s was purged", file->path);
     case FILE_LOCAL: break;
     }
-    (void)err_wrap(em, READER_CORRUPT, "a binlog file is missing");
+    (void)err_wrap(em, ITERATOR_CORRUPT, "a binlog file is missing");
     damage_report_file(r->sub->store, file->era, file->name, em);
-    return READER_CORRUPT;
+    return ITERATOR_CORRUPT;
 }
 
 /* Loads into r->held the GTIDs that the cluster had when the era of the file began: the state
  * before the era's first file. If that file was purged, takes the state before the oldest file that
  * is left. */
-static int reader_load_held(struct reader *r, struct fileset_file *file, struct errmsg *em)
+static int iterator_load_held(struct iterator *r, struct fileset_file *file, struct errmsg *em)
 {
     const struct filelist *files = r->sub->fileset->files;
     size_t at;
@@ -129,12 +129,12 @@ static int reader_load_held(struct reader *r, struct fileset_file *file, struct 
 }
 
 /* Opens the file at its first event. The limit is not known yet. */
-int reader_open_file(struct reader *r, struct fileset_file *file, struct errmsg *em)
+int iterator_open_file(struct iterator *r, struct fileset_file *file, struct errmsg *em)
 {
     struct env_file *handle;
     unsigned generation = r->sub->fileset->generation;
     int rv = open_handle(r, file, &handle, em);
-    if (!rv && (rv = scan_magic(handle, file->path, em)) == READER_CORRUPT &&
+    if (!rv && (rv = scan_magic(handle, file->path, em)) == ITERATOR_CORRUPT &&
         !cache_file_is(handle)) {
         damage_report_file(r->sub->store, file->era, file->name, em);
     }
@@ -143,7 +143,7 @@ int reader_open_file(struct reader *r, struct fileset_file *file, struct errmsg 
         return rv;
     }
     fileset_file_ref(file);
-    reader_close_file(r);
+    iterator_close_file(r);
     r->file = file;
     r->handle = handle;
     r->generation = generation;
@@ -153,50 +153,51 @@ int reader_open_file(struct reader *r, struct fileset_file *file, struct errmsg 
     buf_reset(&r->fde);
     txn_init(&r->txn);
     event_format_init(&r->format, FLAVOUR_NONE, CHECKSUM_NONE);
-    return reader_load_held(r, file, em);
+    return iterator_load_held(r, file, em);
 }
 
 /* Opens the file after the current one, and continues there. */
-static int reader_enter_file(struct reader *r, struct fileset_file *next, struct errmsg *em)
+static int iterator_enter_file(struct iterator *r, struct fileset_file *next, struct errmsg *em)
 {
     if (!r->by_gtid && next->era != r->file->era) {
-        /* a reader by position stops at the end of every era, even if it came from an older one */
-        return err_set(em, READER_ERA_END, "%s is the last file of era %llu", r->file->path,
+        /* an iterator by position stops at the end of every era, even if it came from an older one
+         */
+        return err_set(em, ITERATOR_ERA_END, "%s is the last file of era %llu", r->file->path,
                        (unsigned long long)r->file->era);
     }
     bool new_era = next->era != r->file->era;
-    int rv = reader_open_file(r, next, em);
+    int rv = iterator_open_file(r, next, em);
     if (!rv && new_era && !r->have) {
-        reader_await_held(r);
+        iterator_await_held(r);
     } else if (!rv && r->by_gtid && cache_file_is(r->handle)) {
         r->look = true; /* waiting for the index is faster than downloading what it can skip */
     } else if (!rv && r->by_gtid) {
         /* use the index to skip what the replica has; if that fails, read event by event */
-        (void)reader_find_jump(r, NULL);
+        (void)iterator_find_jump(r, NULL);
     }
     return rv;
 }
 
-static int reader_enter_next_file(struct reader *r, struct errmsg *em)
+static int iterator_enter_next_file(struct iterator *r, struct errmsg *em)
 {
     struct fileset_entry next;
     if (txn_is_open(&r->txn)) {
-        return reader_at_fault(r, err_set(em, READER_CORRUPT, "the file ends inside a transaction"),
-                               em);
+        return iterator_at_fault(
+            r, err_set(em, ITERATOR_CORRUPT, "the file ends inside a transaction"), em);
     }
     int rv = fileset_by_ordinal(r->sub->fileset, r->file->ordinal + 1, &next, em);
     if (rv == E_NOTFOUND || fileset_place(r->sub->fileset, r->file->ordinal + 1) == FILE_LOST) {
         fileset_entry_drop(&next);
-        return err_set(em, READER_PURGED, "the file after %s was purged", r->file->path);
+        return err_set(em, ITERATOR_PURGED, "the file after %s was purged", r->file->path);
     }
-    rv = rv ? rv : reader_enter_file(r, next.file, em);
+    rv = rv ? rv : iterator_enter_file(r, next.file, em);
     fileset_entry_drop(&next);
     return rv;
 }
 
 /* Opens the file again if fetched files have replaced the old ones. The new file of that name
  * begins with the same bytes and may be longer. */
-static int reader_reopen_file(struct reader *r, struct errmsg *em)
+static int iterator_reopen_file(struct iterator *r, struct errmsg *em)
 {
     if (r->generation == r->sub->fileset->generation) {
         return 0;
@@ -213,7 +214,7 @@ static int reader_reopen_file(struct reader *r, struct errmsg *em)
 }
 
 /* Returns 1 if there is something to read at r->at, 0 at the watermark. */
-int reader_find_readable(struct reader *r, struct errmsg *em)
+int iterator_find_readable(struct iterator *r, struct errmsg *em)
 {
     while (r->at >= r->limit) {
         const struct fileset_entry *end;
@@ -223,7 +224,7 @@ int reader_find_readable(struct reader *r, struct errmsg *em)
         }
         uint64_t ordinal = end->file->ordinal;
         CHECK(ordinal >= r->file->ordinal);
-        int rv = reader_reopen_file(r, em);
+        int rv = iterator_reopen_file(r, em);
         if (rv) {
             return rv;
         }
@@ -231,9 +232,9 @@ int reader_find_readable(struct reader *r, struct errmsg *em)
             r->limit = offset;
             return r->at < offset;
         }
-        rv = reader_sealed_size(r, &r->limit, em);
+        rv = iterator_sealed_size(r, &r->limit, em);
         if (!rv && r->at >= r->limit) {
-            rv = reader_enter_next_file(r, em);
+            rv = iterator_enter_next_file(r, em);
         }
         if (rv) {
             return rv;
@@ -244,7 +245,7 @@ int reader_find_readable(struct reader *r, struct errmsg *em)
 
 /* ---- events ---- */
 
-static bool comes_in_pieces(const struct reader *r, const struct event_header *h, bool wanted)
+static bool comes_in_pieces(const struct iterator *r, const struct event_header *h, bool wanted)
 {
     bool can = txn_head(h->type, SIZE_MAX) < SIZE_MAX && !r->landed;
     return can && wanted && !r->leaving_out && r->cut_size && h->size > r->cut_size;
@@ -252,36 +253,38 @@ static bool comes_in_pieces(const struct reader *r, const struct event_header *h
 
 /* How many bytes of the event are needed. The beginning is enough if the event is left out or
  * returned in pieces. */
-static size_t reader_bytes_needed(const struct reader *r, const struct event_header *h, bool wanted)
+static size_t iterator_bytes_needed(const struct iterator *r, const struct event_header *h,
+                                    bool wanted)
 {
     bool all = r->landed || (wanted && !r->leaving_out && !comes_in_pieces(r, h, wanted));
     return all ? h->size : txn_head(h->type, h->size);
 }
 
 /* Loads the event at r->at. *n is the number of its bytes that are needed and loaded. */
-int reader_load(struct reader *r, bool wanted, struct event_header *h, const uint8_t **event,
-                size_t *n, struct errmsg *em)
+int iterator_load(struct iterator *r, bool wanted, struct event_header *h, const uint8_t **event,
+                  size_t *n, struct errmsg *em)
 {
     uint64_t there = r->limit - r->at;
     if (there < EVENT_HEADER_SIZE) {
-        return err_set(em, READER_CORRUPT, "incomplete event: only %llu bytes are left",
+        return err_set(em, ITERATOR_CORRUPT, "incomplete event: only %llu bytes are left",
                        (unsigned long long)there);
     }
-    int rv = reader_bytes(r, r->at, EVENT_HEADER_SIZE, event, em);
+    int rv = iterator_bytes(r, r->at, EVENT_HEADER_SIZE, event, em);
     rv = rv ? rv : event_peek(*event, EVENT_HEADER_SIZE, h, em);
     if (!rv && h->size > there) {
-        rv = err_set(em, READER_CORRUPT,
+        rv = err_set(em, ITERATOR_CORRUPT,
                      "an event of %lu bytes is longer than the %llu bytes that are left",
                      (unsigned long)h->size, (unsigned long long)there);
     }
     if (!rv) {
-        *n = reader_bytes_needed(r, h, wanted);
-        rv = reader_bytes(r, r->at, *n, event, em);
+        *n = iterator_bytes_needed(r, h, wanted);
+        rv = iterator_bytes(r, r->at, *n, event, em);
     }
     return rv;
 }
 
-static int reader_read_format(struct reader *r, const uint8_t *event, size_t n, struct errmsg *em)
+static int iterator_read_format(struct iterator *r, const uint8_t *event, size_t n,
+                                struct errmsg *em)
 {
     int rv = event_crc_check(&r->format, event, n, em);
     rv = rv ? rv : event_format_read(event, n, &r->format, em);
@@ -295,12 +298,12 @@ static int reader_read_format(struct reader *r, const uint8_t *event, size_t n, 
 
 /* ---- leaving out ---- */
 
-bool reader_replica_has(struct reader *r, const struct gtid *gtid)
+bool iterator_replica_has(struct iterator *r, const struct gtid *gtid)
 {
     const struct gtid_set *have = r->crossed ? r->held : r->have;
     switch (gtid->flavour) {
     case FLAVOUR_MYSQL: return have && gtid_set_contains(have, gtid);
-    case FLAVOUR_MARIADB: return reader_position_has(r, gtid);
+    case FLAVOUR_MARIADB: return iterator_position_has(r, gtid);
     case FLAVOUR_NONE: break;
     }
     return false;
@@ -310,13 +313,13 @@ bool reader_replica_has(struct reader *r, const struct gtid *gtid)
 
 static bool mysql_replica_has(void *arg, const struct gtid_set *added)
 {
-    const struct reader *r = arg;
+    const struct iterator *r = arg;
     return gtid_set_subset(added, r->crossed ? r->held : r->have);
 }
 
-int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
-                        bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
-                        struct errmsg *em)
+int iterator_search_index(struct iterator *r, uint64_t worth, enum flavour flavour,
+                          bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
+                          struct errmsg *em)
 {
     const struct fileset_file *file = r->file;
     const struct fileset_entry *end;
@@ -326,7 +329,7 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
         return 0;
     }
     bool sealed = end->file->ordinal != r->file->ordinal;
-    if (sealed && reader_sealed_size(r, &size, NULL)) {
+    if (sealed && iterator_sealed_size(r, &size, NULL)) {
         return 0;
     }
     worth = worth < size ? worth : size;
@@ -334,7 +337,7 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
         return 0;
     }
     LOCAL_BUF(data, INDEX_MAX);
-    int rv = reader_load_index(r, sealed, size, &data, em);
+    int rv = iterator_load_index(r, sealed, size, &data, em);
     if (!rv || !sealed) {
         if (passes) {
             index_find_gtid(data.data, data.len, file->era, file->name, worth, flavour, passes, arg,
@@ -349,29 +352,29 @@ int reader_search_index(struct reader *r, uint64_t worth, enum flavour flavour,
         }
     }
     if (cache_file_is(r->handle)) {
-        /* Without the index, a reader by GTID reads the file. But the way to a far position may not
-         * fit into the cache, and would begin anew after each wait. */
+        /* Without the index, an iterator by GTID reads the file. But the way to a far position may
+         * not fit into the cache, and would begin anew after each wait. */
         bool is_far = !passes && worth > store->options.walk_max;
-        return rv == READER_WAITS || (rv == READER_UNAVAILABLE && is_far) ? rv : 0;
+        return rv == ITERATOR_WAITS || (rv == ITERATOR_UNAVAILABLE && is_far) ? rv : 0;
     }
     if (rv && sealed && rebuild_ask(r->sub->store, r->file, size) &&
         worth > store->options.walk_max) {
-        return reader_indexing(r, em);
+        return iterator_indexing(r, em);
     }
     return 0;
 }
 
-int reader_find_jump(struct reader *r, struct errmsg *em)
+int iterator_find_jump(struct iterator *r, struct errmsg *em)
 {
     bool is_mysql = r->have || (r->crossed && gtid_set_flavour(r->held) == FLAVOUR_MYSQL);
-    return is_mysql
-               ? reader_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r, em)
-               : reader_search_index(r, UINT64_MAX, FLAVOUR_MARIADB, reader_position_passes, r, em);
+    return is_mysql ? iterator_search_index(r, UINT64_MAX, FLAVOUR_MYSQL, mysql_replica_has, r, em)
+                    : iterator_search_index(r, UINT64_MAX, FLAVOUR_MARIADB,
+                                            iterator_position_passes, r, em);
 }
 
-int reader_find_position(struct reader *r, uint64_t position, struct errmsg *em)
+int iterator_find_position(struct iterator *r, uint64_t position, struct errmsg *em)
 {
-    return reader_search_index(r, position, FLAVOUR_NONE, NULL, NULL, em);
+    return iterator_search_index(r, position, FLAVOUR_NONE, NULL, NULL, em);
 }
 
 static bool any_passes(void *arg, const struct gtid_set *state)
@@ -381,87 +384,87 @@ static bool any_passes(void *arg, const struct gtid_set *state)
     return true;
 }
 
-int reader_find_state(struct reader *r, uint64_t limit, struct errmsg *em)
+int iterator_find_state(struct iterator *r, uint64_t limit, struct errmsg *em)
 {
     forget_jump(r);
-    return reader_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL, em);
+    return iterator_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL, em);
 }
 
 /* Continues at the offset that was found in the index (r->jump); everything before it is left
  * out. */
-void reader_jump(struct reader *r)
+void iterator_jump(struct iterator *r)
 {
     r->at = r->jump.offset;
     r->landed = true;
     txn_init(&r->txn);
     buf_reset(&r->window.bytes);
     if (r->at > r->limit) {
-        /* readers may read up to here; reader_find_readable sets the real limit */
+        /* iterators may read up to here; iterator_find_readable sets the real limit */
         r->limit = r->at;
     }
-    reader_drop_reached(r, r->jump_state);
+    iterator_drop_reached(r, r->jump_state);
     forget_jump(r);
 }
 
-void reader_note_skipped(struct reader *r)
+void iterator_note_skipped(struct iterator *r)
 {
     r->skipped = true;
     r->skipped_end = r->at;
     snprintf(r->skipped_file, sizeof r->skipped_file, "%s", r->file->name);
 }
 
-/* The reader has jumped to an offset from the index. Proves that an event really begins there, by
+/* The iterator has jumped to an offset from the index. Proves that an event really begins there, by
  * the event's checksum and by the end position in its header. */
-static int check_landing(struct reader *r, const struct event_header *h, const uint8_t *event,
+static int check_landing(struct iterator *r, const struct event_header *h, const uint8_t *event,
                          struct errmsg *em)
 {
     r->landed = false;
     if (h->log_pos && h->log_pos != (uint32_t)(r->at + h->size)) {
-        return err_set(em, READER_CORRUPT, "the event names %lu as its end, but it ends at %llu",
+        return err_set(em, ITERATOR_CORRUPT, "the event names %lu as its end, but it ends at %llu",
                        (unsigned long)h->log_pos, (unsigned long long)(r->at + h->size));
     }
     return event_crc_check(&r->format, event, h->size, em);
 }
 
-/* Reads the GTID list at the head of the file with which the reader entered an era after the first
- * one. The list says what the binlog of the era's source has before that file. */
-static int reader_read_gtid_list(struct reader *r, const uint8_t *event, size_t n,
-                                 struct errmsg *em)
+/* Reads the GTID list at the head of the file with which the iterator entered an era after the
+ * first one. The list says what the binlog of the era's source has before that file. */
+static int iterator_read_gtid_list(struct iterator *r, const uint8_t *event, size_t n,
+                                   struct errmsg *em)
 {
     LOCAL_GTIDS(head) = gtid_set_new(FLAVOUR_MARIADB);
     int rv = event_crc_check(&r->format, event, n, em);
     rv = rv ? rv : event_gtid_list_read(&r->format, event, n, head, NULL, em);
     if (!rv) {
-        reader_take_head_state(r, head);
+        iterator_take_head_state(r, head);
     }
     return rv;
 }
 
-/* Prepares to return the large event that ends at r->at in pieces (see reader_next_piece). */
-static void reader_begin_pieces(struct reader *r, const struct event_header *h)
+/* Prepares to return the large event that ends at r->at in pieces (see iterator_next_piece). */
+static void iterator_begin_pieces(struct iterator *r, const struct event_header *h)
 {
     r->rest.at = r->at - h->size;
     r->rest.left = h->size;
     r->rest.crc = 0;
     r->rest.crc_size = event_crc_size(&r->format, h->type);
     uint64_t start, end;
-    r->rest.hashed = reader_find_block(r, r->at - 1, &start, &end);
+    r->rest.hashed = iterator_find_block(r, r->at - 1, &start, &end);
 }
 
 /* Checks the event at r->at and moves past it. *show: should the caller return it? */
-int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *show,
-                struct errmsg *em)
+int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev, bool *show,
+                  struct errmsg *em)
 {
     struct event_header h;
     const uint8_t *event = NULL;
     size_t there = 0;
-    int rv = reader_load(r, wanted, &h, &event, &there, em);
+    int rv = iterator_load(r, wanted, &h, &event, &there, em);
     bool pieces = !rv && comes_in_pieces(r, &h, wanted);
     if (!rv && r->at == EVENT_MAGIC_SIZE && h.type != EVENT_FORMAT_DESCRIPTION) {
-        rv = err_set(em, READER_CORRUPT, "the file does not begin with a format description");
+        rv = err_set(em, ITERATOR_CORRUPT, "the file does not begin with a format description");
     }
     if (!rv && h.type == EVENT_FORMAT_DESCRIPTION) {
-        rv = reader_read_format(r, event, h.size, em);
+        rv = iterator_read_format(r, event, h.size, em);
     } else if (!rv && ((wanted && !r->leaving_out && !pieces) || event_is_gtid(h.type))) {
         rv = event_crc_check(&r->format, event, h.size, em);
     }
@@ -469,11 +472,11 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
         rv = check_landing(r, &h, event, em);
     }
     if (!rv && r->arriving && h.type == EVENT_GTID_LIST) {
-        rv = reader_read_gtid_list(r, event, h.size, em);
+        rv = iterator_read_gtid_list(r, event, h.size, em);
     }
     if (!rv && r->look && event_is_gtid(h.type)) {
-        if (reader_find_jump(r, em)) {
-            return READER_WAITS;
+        if (iterator_find_jump(r, em)) {
+            return ITERATOR_WAITS;
         }
         r->look = false;
     }
@@ -482,41 +485,41 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
         struct event_gtid g;
         rv = event_gtid_read(&r->format, event, h.size, &g, em);
         if (!rv && r->jump.offset > r->at) {
-            reader_jump(r); /* leave out all transactions from this one up to r->jump */
-            reader_note_skipped(r);
+            iterator_jump(r); /* leave out all transactions from this one up to r->jump */
+            iterator_note_skipped(r);
             *show = false;
             return 0;
         }
-        r->leaving_out = !rv && reader_replica_has(r, &g.gtid);
+        r->leaving_out = !rv && iterator_replica_has(r, &g.gtid);
         if (r->hole) {
-            return err_set(em, READER_HOLE, "the replica's GTID is missing in %s", r->file->path);
+            return err_set(em, ITERATOR_HOLE, "the replica's GTID is missing in %s", r->file->path);
         }
     }
     if (rv) {
-        return reader_at_fault(r, rv, em);
+        return iterator_at_fault(r, rv, em);
     }
     int where = txn_feed_head(&r->txn, &r->format, event, there, h.size, em);
     if (where < 0) {
-        return reader_at_fault(r, where, em);
+        return iterator_at_fault(r, where, em);
     }
-    *ev = (struct reader_event){.bytes = event,
-                                .n = h.size,
-                                .in_pieces = pieces,
-                                .type = h.type,
-                                .era = r->file->era,
-                                .file = r->file->name,
-                                .start = r->at,
-                                .end = r->at + h.size,
-                                .ends_transaction = where == TXN_END,
-                                .inside = where == TXN_INSIDE};
+    *ev = (struct iterator_event){.bytes = event,
+                                  .n = h.size,
+                                  .in_pieces = pieces,
+                                  .type = h.type,
+                                  .era = r->file->era,
+                                  .file = r->file->name,
+                                  .start = r->at,
+                                  .end = r->at + h.size,
+                                  .ends_transaction = where == TXN_END,
+                                  .inside = where == TXN_INSIDE};
     *show = wanted && !r->leaving_out;
     r->at += h.size;
     if (pieces) {
-        reader_begin_pieces(r, &h);
+        iterator_begin_pieces(r, &h);
     }
     if (where == TXN_END && r->leaving_out) {
         r->leaving_out = false;
-        reader_note_skipped(r);
+        iterator_note_skipped(r);
     } else if (where == TXN_END && wanted && r->have && r->txn.gtid.flavour == FLAVOUR_MYSQL) {
         rv = gtid_set_add(r->have, &r->txn.gtid);
         return rv ? err_set(em, rv, "the replica's GTID set has too many parts") : 0;
@@ -524,16 +527,16 @@ int reader_step(struct reader *r, bool wanted, struct reader_event *ev, bool *sh
     return 0;
 }
 
-int reader_next(struct reader *r, struct reader_event *ev, struct errmsg *em)
+int iterator_next(struct iterator *r, struct iterator_event *ev, struct errmsg *em)
 {
     bool show = false;
     r->rest.left = 0;
     while (!show) {
-        int rv = reader_find_readable(r, em);
+        int rv = iterator_find_readable(r, em);
         if (rv == 1) {
-            rv = reader_step(r, true, ev, &show, em);
+            rv = iterator_step(r, true, ev, &show, em);
         } else if (rv == 0) {
-            return reader_position_diverged(r, em);
+            return iterator_position_diverged(r, em);
         }
         if (rv < 0) {
             return rv;
@@ -550,17 +553,17 @@ int reader_next(struct reader *r, struct reader_event *ev, struct errmsg *em)
     return 1;
 }
 
-const struct gtid *reader_missing_gtid(const struct reader *r)
+const struct gtid *iterator_missing_gtid(const struct iterator *r)
 {
     return &r->asked;
 }
 
-void reader_be_strict(struct reader *r)
+void iterator_be_strict(struct iterator *r)
 {
     r->strict = true;
 }
 
-bool reader_take_skipped(struct reader *r, const char **file, uint64_t *end)
+bool iterator_take_skipped(struct iterator *r, const char **file, uint64_t *end)
 {
     bool skipped = r->skipped;
     *file = r->skipped_file;
@@ -569,14 +572,15 @@ bool reader_take_skipped(struct reader *r, const char **file, uint64_t *end)
     return skipped;
 }
 
-void reader_where(const struct reader *r, uint64_t *era, const char **file, uint64_t *offset)
+void iterator_where(const struct iterator *r, uint64_t *era, const char **file, uint64_t *offset)
 {
     *era = r->file->era;
     *file = r->file->name;
     *offset = r->at;
 }
 
-const struct event_format *reader_format(const struct reader *r, const uint8_t **bytes, size_t *n)
+const struct event_format *iterator_format(const struct iterator *r, const uint8_t **bytes,
+                                           size_t *n)
 {
     *bytes = r->fde.data;
     *n = r->fde.len;

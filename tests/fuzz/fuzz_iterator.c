@@ -1,20 +1,20 @@
-/* fuzz_reader: readers of the store, over files with any content.
+/* fuzz_iterator: iterators of the store, over files with any content.
  *
  * Input: flags, a place to begin (a position or a GTID set), then one or two files. A checkpoint is
  * made that fits them. If the flags say so, the checksums are corrected.
  *
- * Properties: a reader returns whole events in their order, inside of the file, and none of them
- * twice. A reader by position returns all of them. An error has a message.
+ * Properties: an iterator returns whole events in their order, inside of the file, and none of them
+ * twice. An iterator by position returns all of them. An error has a message.
  *
- * The same is done once more with a reader that returns large events in pieces. Together, the
- * pieces must be a valid event, unless its checksum is wrong. Then the reader must report an error
- * before the last piece. */
+ * The same is done once more with an iterator that returns large events in pieces. Together, the
+ * pieces must be a valid event, unless its checksum is wrong. Then the iterator must report an
+ * error before the last piece. */
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 #include "storage/checkpoint.h"
 #include "storage/filelist.h"
-#include "storage/reader.h"
+#include "storage/iterator.h"
 #include "storage/store.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
@@ -139,7 +139,7 @@ static void note_closed(void *arg)
 enum { CUT_FROM = 25 };
 
 /* Joins the pieces of an event. NULL: the event is corrupt. */
-static uint8_t *join_pieces(struct reader *reader, const struct reader_event *ev)
+static uint8_t *join_pieces(struct iterator *iterator, const struct iterator_event *ev)
 {
     size_t at = 0, n;
     const uint8_t *piece;
@@ -148,7 +148,7 @@ static uint8_t *join_pieces(struct reader *reader, const struct reader_event *ev
     MUST(ev->n > CUT_FROM);
     all = realloc(all, ev->n);
     while (at < ev->n) {
-        if (reader_next_piece(reader, 7, &piece, &n, &em)) {
+        if (iterator_next_piece(iterator, 7, &piece, &n, &em)) {
             MUST(em.text[0]);
             free(all);
             return NULL;
@@ -160,7 +160,7 @@ static uint8_t *join_pieces(struct reader *reader, const struct reader_event *ev
     return all;
 }
 
-static void check_event(const struct given *g, const struct reader_event *ev, uint64_t *last,
+static void check_event(const struct given *g, const struct iterator_event *ev, uint64_t *last,
                         bool by_gtid)
 {
     struct event_header h;
@@ -177,8 +177,8 @@ static void check_event(const struct given *g, const struct reader_event *ev, ui
 
 static void read_all_events(struct store_sub *sub, const struct given *g, bool cut)
 {
-    struct reader *reader = NULL;
-    struct reader_event ev;
+    struct iterator *iterator = NULL;
+    struct iterator_event ev;
     struct errmsg em = {.text = ""};
     bool by_gtid = g->flags & BY_GTID;
     const char *named = g->flags & FIRST ? "b.000001" : g->flags & SECOND ? "b.000002" : NULL;
@@ -186,25 +186,25 @@ static void read_all_events(struct store_sub *sub, const struct given *g, bool c
     const char *file;
     const uint8_t *fde;
     size_t n;
-    int rc = by_gtid ? reader_open_gtid(sub, g->have, &reader, &em)
-                     : reader_open_position(sub, 0, named, g->position, &reader, &em);
+    int rc = by_gtid ? iterator_open_gtid(sub, g->have, &iterator, &em)
+                     : iterator_open_position(sub, 0, named, g->position, &iterator, &em);
     if (rc) {
-        MUST(em.text[0] && !reader);
+        MUST(em.text[0] && !iterator);
         return;
     }
     if (cut) {
-        reader_cut_large(reader, CUT_FROM);
+        iterator_cut_large(iterator, CUT_FROM);
     }
     for (int i = 0; i < STEPS_MAX; i++) {
         uint8_t *together = NULL;
-        rc = reader_next(reader, &ev, &em);
+        rc = iterator_next(iterator, &ev, &em);
         if (rc != 1) {
             break;
         }
         if (ev.in_pieces) {
-            together = join_pieces(reader, &ev);
+            together = join_pieces(iterator, &ev);
             if (!together) {
-                reader_close(reader);
+                iterator_close(iterator);
                 return;
             }
             ev.bytes = together;
@@ -213,11 +213,11 @@ static void read_all_events(struct store_sub *sub, const struct given *g, bool c
         free(together);
     }
     MUST(rc != 1 && (rc == 0 || em.text[0]));
-    reader_where(reader, &era, &file, &offset);
+    iterator_where(iterator, &era, &file, &offset);
     MUST(era >= 1 && file);
-    (void)reader_format(reader, &fde, &n);
-    (void)reader_take_skipped(reader, &file, &offset);
-    reader_close(reader);
+    (void)iterator_format(iterator, &fde, &n);
+    (void)iterator_take_skipped(iterator, &file, &offset);
+    iterator_close(iterator);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,21 +1,21 @@
-/* reader_run.c: returns many transactions together (a run), and large events in pieces.
+/* iterator_run.c: returns many transactions together (a run), and large events in pieces.
  *
- * Happy path: a part of the file is read into memory and checked there, once for all readers of the
- * same subscription. Replicas that follow the log need the same part at about the same time. Each
- * reader then finds the transactions in it. A transaction begins with a GTID event. It ends where
- * the next one begins, at an event that belongs to no transaction, or at the watermark.
+ * Happy path: a part of the file is read into memory and checked there, once for all iterators of
+ * the same subscription. Replicas that follow the log need the same part at about the same time.
+ * Each iterator then finds the transactions in it. A transaction begins with a GTID event. It ends
+ * where the next one begins, at an event that belongs to no transaction, or at the watermark.
  *
  * A whole block of the file is checked with its hash in the index. Where there is none, the
  * checksums of the events are checked.
  *
  * The pieces of a large event are parts of such blocks too. Without hashes they come from the
- * reader's window (storage/reader_window.c). The checksum is then computed piece by piece and
+ * iterator's window (storage/iterator_window.c). The checksum is then computed piece by piece and
  * compared before the last piece is returned.
  *
  * Failure modes: a file that cannot be read is an error. Whatever is not an ordinary small
- * transaction ends the run. reader_next returns the events there one by one, or says what is
+ * transaction ends the run. iterator_next returns the events there one by one, or says what is
  * wrong. */
-#include "storage/reader_impl.h"
+#include "storage/iterator_impl.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/crc.h"
@@ -26,7 +26,7 @@
 #include <string.h>
 
 enum {
-    /* reader_next_run stops after the transaction that brings its result to this size */
+    /* iterator_next_run stops after the transaction that brings its result to this size */
     RUN_BYTES = 64 << 10,
     /* max bytes of the array with the sizes of all events in a run */
     RUN_SIZES_MAX = (2 * RUN_BYTES / EVENT_HEADER_SIZE + 1) * sizeof(uint32_t),
@@ -39,7 +39,7 @@ enum {
 /* A part is a range of a binlog file that was read into memory. The part_... functions return 0 or
  * an error. Even with 0, *part may be NULL: no such range could be read and checked. */
 
-static int part_read(struct reader *r, uint64_t start, size_t n, struct part **part,
+static int part_read(struct iterator *r, uint64_t start, size_t n, struct part **part,
                      struct errmsg *em)
 {
     *part = MEM_NEW(struct part, .ordinal = r->file->ordinal, .start = start,
@@ -48,11 +48,11 @@ static int part_read(struct reader *r, uint64_t start, size_t n, struct part **p
     uint8_t *to = buf_reserve(&(*part)->bytes, n);
     int rv = to ? env_pread(r->handle, to, n, start, &got, em)
                 : err_set(em, (*part)->bytes.err, "cannot allocate %zu bytes", n);
-    if (!to || got != n) { /* if the file is too short, reader_next says so */
+    if (!to || got != n) { /* if the file is too short, iterator_next says so */
         part_free(*part);
         *part = NULL;
-        /* reader_next waits for the archive only if it has to */
-        return rv && !reader_may_retry(rv) ? reader_at_fault(r, rv, em) : 0;
+        /* iterator_next waits for the archive only if it has to */
+        return rv && !iterator_may_retry(rv) ? iterator_at_fault(r, rv, em) : 0;
     }
     (*part)->bytes.len = n;
     return 0;
@@ -60,18 +60,18 @@ static int part_read(struct reader *r, uint64_t start, size_t n, struct part **p
 
 /* Reads the block that has offset `at`. *part is NULL if the index has no hash of the block, or if
  * the hash differs. */
-static int part_of_block(struct reader *r, uint64_t at, struct part **part, struct errmsg *em)
+static int part_of_block(struct iterator *r, uint64_t at, struct part **part, struct errmsg *em)
 {
     uint64_t start, end;
     *part = NULL;
-    if (!reader_find_block(r, at, &start, &end)) {
+    if (!iterator_find_block(r, at, &start, &end)) {
         return 0;
     }
     int rv = part_read(r, start, (size_t)(end - start), part, em);
     if (*part) {
         (*part)->block = true;
     }
-    if (*part && !reader_block_is_sound(r, start, (*part)->bytes.data, (*part)->bytes.len)) {
+    if (*part && !iterator_block_is_sound(r, start, (*part)->bytes.data, (*part)->bytes.len)) {
         part_free(*part);
         *part = NULL;
     }
@@ -79,7 +79,7 @@ static int part_of_block(struct reader *r, uint64_t at, struct part **part, stru
 }
 
 /* Reads the next events, up to the first one that is incomplete or has a wrong checksum. */
-static int part_of_events(struct reader *r, struct part **part, struct errmsg *em)
+static int part_of_events(struct iterator *r, struct part **part, struct errmsg *em)
 {
     uint64_t left = r->limit - r->at;
     /* Read little if the index has hashes for this region of the file. Then only the transaction
@@ -107,7 +107,7 @@ static int part_of_events(struct reader *r, struct part **part, struct errmsg *e
 }
 
 /* Finds a cached part of the file that contains offset `at`. */
-static struct part *part_find(const struct reader *r, uint64_t at, bool block)
+static struct part *part_find(const struct iterator *r, uint64_t at, bool block)
 {
     for (size_t i = 0; i < SUB_PARTS; i++) {
         struct part *part = r->sub->parts[i];
@@ -123,7 +123,7 @@ static struct part *part_find(const struct reader *r, uint64_t at, bool block)
 /* Gives the cached range of the file that contains offset `at`, or reads one if none is cached.
  * With `again`, always reads. `block`: a whole block, checked by its hash in the index; otherwise
  * single events, checked by their checksums. */
-static int part_get(struct reader *r, uint64_t at, bool block, bool again, struct part **part,
+static int part_get(struct iterator *r, uint64_t at, bool block, bool again, struct part **part,
                     struct errmsg *em)
 {
     struct store_sub *sub = r->sub;
@@ -158,7 +158,7 @@ static bool follows_last(const struct range *range, const uint8_t *event)
            le_u64(event + GTID_NUMBER_AT) == le_u64(last + GTID_NUMBER_AT) + 1;
 }
 
-static void add_range(struct reader *r, const struct range *range)
+static void add_range(struct iterator *r, const struct range *range)
 {
     if (range->n && range->first.flavour) {
         (void)gtid_set_add_range(r->run_gtids, &range->first, range->n);
@@ -167,7 +167,7 @@ static void add_range(struct reader *r, const struct range *range)
 
 /* Takes the GTID event of the next transaction. False: the replica has that transaction, or the
  * event is damaged. */
-static bool take_gtid(struct reader *r, struct range *range, const uint8_t *event, size_t size)
+static bool take_gtid(struct iterator *r, struct range *range, const uint8_t *event, size_t size)
 {
     const struct gtid_set *have = r->crossed ? r->held : r->have;
     struct event_gtid g;
@@ -193,7 +193,7 @@ struct found {
 };
 
 /* Finds the whole transactions that follow r->at in `part`, a range of the file in memory. */
-static struct found find_run(struct reader *r, const struct part *part, size_t max,
+static struct found find_run(struct iterator *r, const struct part *part, size_t max,
                              const bool unusual[256])
 {
     const uint8_t *bytes = part->bytes.data + (r->at - part->start);
@@ -233,15 +233,15 @@ static struct found find_run(struct reader *r, const struct part *part, size_t m
     return found;
 }
 
-int reader_next_run(struct reader *r, size_t max, const bool unusual[256], struct reader_run *out,
-                    struct errmsg *em)
+int iterator_next_run(struct iterator *r, size_t max, const bool unusual[256],
+                      struct iterator_run *out, struct errmsg *em)
 {
     struct found found = {.cut = true};
     if (!r->shown || !txn_always_has_gtid(&r->format) || r->skipped || txn_is_open(&r->txn) ||
         r->landed || r->arriving || r->look || r->jump.offset || r->n_unreached) {
         return 0;
     }
-    int rv = reader_find_readable(r, em);
+    int rv = iterator_find_readable(r, em);
     if (rv != 1 || !r->shown) {
         return rv < 0 ? rv : 0;
     }
@@ -272,33 +272,33 @@ int reader_next_run(struct reader *r, size_t max, const bool unusual[256], struc
     if (rv) {
         return err_set(em, rv, "the replica's GTID set has too many parts");
     }
-    *out = (struct reader_run){.bytes = part->bytes.data + (r->at - part->start),
-                               .n = found.n,
-                               .events = found.events,
-                               .sizes = (const uint32_t *)(const void *)r->run_sizes.data,
-                               .gtids = r->run_gtids,
-                               .end = r->at + found.n};
+    *out = (struct iterator_run){.bytes = part->bytes.data + (r->at - part->start),
+                                 .n = found.n,
+                                 .events = found.events,
+                                 .sizes = (const uint32_t *)(const void *)r->run_sizes.data,
+                                 .gtids = r->run_gtids,
+                                 .end = r->at + found.n};
     r->at += found.n;
     return 1;
 }
 
 /* ---- large events in pieces ---- */
 
-void reader_cut_large(struct reader *r, size_t size)
+void iterator_cut_large(struct iterator *r, size_t size)
 {
     r->cut_size = size;
 }
 
-static int event_at_fault(const struct reader *r, int rv, struct errmsg *em)
+static int event_at_fault(const struct iterator *r, int rv, struct errmsg *em)
 {
     rv = err_wrap(em, rv, "%s: the event that ends at %llu", r->file->path,
                   (unsigned long long)r->at);
-    reader_tell_damage(r, rv, em);
+    iterator_tell_damage(r, rv, em);
     return rv;
 }
 
 /* Size of the next piece. The last piece must contain the whole checksum. */
-static size_t piece_size(const struct reader *r, size_t max)
+static size_t piece_size(const struct iterator *r, size_t max)
 {
     size_t left = r->rest.left, n = left < max ? left : max;
     n = n < SCAN_WINDOW ? n : SCAN_WINDOW;
@@ -307,8 +307,8 @@ static size_t piece_size(const struct reader *r, size_t max)
                : n;
 }
 
-int reader_next_piece(struct reader *r, size_t max, const uint8_t **bytes, size_t *n,
-                      struct errmsg *em)
+int iterator_next_piece(struct iterator *r, size_t max, const uint8_t **bytes, size_t *n,
+                        struct errmsg *em)
 {
     CHECK(max >= EVENT_CRC_SIZE && r->rest.left > 0);
     *n = 0;
@@ -324,9 +324,9 @@ int reader_next_piece(struct reader *r, size_t max, const uint8_t **bytes, size_
         return 0;
     }
     bool last = take == r->rest.left;
-    rv = rv ? rv : reader_bytes(r, r->rest.at, take, bytes, em);
+    rv = rv ? rv : iterator_bytes(r, r->rest.at, take, bytes, em);
     if (!rv && r->rest.hashed) {
-        rv = err_set(em, READER_CORRUPT, "it is not what was written");
+        rv = err_set(em, ITERATOR_CORRUPT, "it is not what was written");
     }
     if (rv) {
         return event_at_fault(r, rv, em);
@@ -336,7 +336,7 @@ int reader_next_piece(struct reader *r, size_t max, const uint8_t **bytes, size_
         struct cur tail = cur_of(*bytes + take - EVENT_CRC_SIZE, EVENT_CRC_SIZE);
         uint32_t stored = cur_u32(&tail);
         if (stored != r->rest.crc) {
-            rv = err_set(em, READER_CORRUPT, "checksum mismatch: stored %08lx, computed %08lx",
+            rv = err_set(em, ITERATOR_CORRUPT, "checksum mismatch: stored %08lx, computed %08lx",
                          (unsigned long)stored, (unsigned long)r->rest.crc);
             return event_at_fault(r, rv, em);
         }
@@ -347,15 +347,15 @@ int reader_next_piece(struct reader *r, size_t max, const uint8_t **bytes, size_
     return 0;
 }
 
-int reader_read_whole(struct reader *r, struct reader_event *event, struct errmsg *em)
+int iterator_read_whole(struct iterator *r, struct iterator_event *event, struct errmsg *em)
 {
     CHECK(event->in_pieces && r->rest.left == event->n);
-    int rv = reader_bytes(r, event->start, event->n, &event->bytes, em);
-    if (reader_may_retry(rv)) {
+    int rv = iterator_bytes(r, event->start, event->n, &event->bytes, em);
+    if (iterator_may_retry(rv)) {
         return rv;
     }
     rv = rv ? rv : event_crc_check(&r->format, event->bytes, event->n, em);
     event->in_pieces = false;
     r->rest.left = 0;
-    return rv ? event_at_fault(r, rv == E_CORRUPT ? READER_CORRUPT : rv, em) : 0;
+    return rv ? event_at_fault(r, rv == E_CORRUPT ? ITERATOR_CORRUPT : rv, em) : 0;
 }
