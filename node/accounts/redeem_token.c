@@ -132,8 +132,8 @@ static void redeem_grant(struct control *control, const struct redemption *r)
     redeem_send(control, r->ticket, &answer);
 }
 
-/* The log gets only a hash of the claim, so its readers cannot repeat a request. The hash covers
- * the address and the server_id, so that one claim admits one node or one gate. */
+/* The log gets only a hash of the claim, so whoever reads it cannot repeat a request. The hash
+ * covers the address and the server_id, so that one claim admits one node or one gate. */
 static void redeem_put_use(const struct redemption *r, struct buf *sql)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH];

@@ -8,8 +8,8 @@
  * connection begins with the source's next file, provided that the cluster holds everything that
  * the server has recovered:
  *
- * - The server's own reader has stopped, and no transaction has ended between our position and that
- *   point. A checksum error is not enough, because crash recovery does not verify checksums.
+ * - The server's dump thread has stopped, and no transaction has ended between our position and
+ * that point. A checksum error is not enough, because crash recovery does not verify checksums.
  * - The file is merely short, or the source is known to have committed nothing without our ACK.
  *   Otherwise there may be commits behind the damage, which no GTID state shows.
  * - The GTID state at the head of the next file is exactly what we hold.

@@ -1,7 +1,7 @@
 /* event.c: the header, the format description, the checksum and simple event types, and the
  * events that we make ourselves. GTID events are in event_gtid.c.
  *
- * Happy path: event_header_read, event_crc_check, then the reader for the type. Failure modes: all
+ * Happy path: event_header_read, event_crc_check, then the parser for the type. Failure modes: all
  * lengths are checked against the event. A missing or invalid field is E_MALFORMED, a wrong
  * checksum is E_CORRUPT, and an unknown format is E_UNSUPPORTED. */
 #include "protocol/binlog/event.h"
@@ -200,7 +200,7 @@ int event_body(const struct event_format *f, const uint8_t *event, size_t n, str
     return 0;
 }
 
-/* ---- readers ---- */
+/* ---- parsers ---- */
 
 int event_malformed(const uint8_t *event, size_t n, struct errmsg *em)
 {

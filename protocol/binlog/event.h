@@ -1,9 +1,9 @@
 /* event.h: reads binlog events, and builds the few that we make ourselves.
  *
  * Unless noted, an event is passed as a whole (const uint8_t *event, size_t n), with header, body
- * and checksum. The readers check all lengths and return E_MALFORMED with a message. Pointers that
+ * and checksum. The parsers check all lengths and return E_MALFORMED with a message. Pointers that
  * they return point into the event. Nothing is allocated except for sets and bufs. For bytes from
- * outside, call event_crc_check first; the readers do not check the checksum again. */
+ * outside, call event_crc_check first; the parsers do not check the checksum again. */
 #ifndef HOLDFAST_PROTOCOL_BINLOG_EVENT_H
 #define HOLDFAST_PROTOCOL_BINLOG_EVENT_H
 
@@ -165,7 +165,7 @@ int event_malformed(const uint8_t *event, size_t n, struct errmsg *em);
 int event_body(const struct event_format *f, const uint8_t *event, size_t n, struct cur *body,
                struct errmsg *em);
 
-/* ---- readers ---- */
+/* ---- parsers ---- */
 
 enum {
     /* bits in the flags byte of MariaDB's GTID event (MariaDB calls it flags2) */

@@ -118,7 +118,7 @@ static void read_tagged(struct cur *c, struct event_gtid *g)
     struct cur whole = *c;
     gtid_read_varint(c); /* format version; newer ones only add fields at the end */
     uint64_t size = gtid_read_varint(c);
-    gtid_read_varint(c); /* skip the id of the last field that a reader must understand */
+    gtid_read_varint(c); /* skip the id of the last field that a parser must understand */
     struct cur fields = cur_sub(&whole, size);
     if (!cur_ok(c) || !cur_ok(&fields) || fields.end < c->p) {
         cur_fail(c);

@@ -69,7 +69,7 @@ struct base_backup {
 
 struct backup_facts {
     const struct base_backup *record;
-    bool has_lease;          /* its writer or a reader has reported recently */
+    bool has_lease;          /* its writer or a restore has reported recently */
     bool has_binlog;         /* without a gap, up to the present */
     bool may_differ;         /* its server has since been found to differ from the source */
     bool has_extra_accounts; /* its server has accounts or privileges that the source does not */

@@ -37,7 +37,7 @@ struct pass {
 struct scrub {
     struct cluster *cluster;
     struct pass log, files;
-    struct repair *reader;
+    struct repair *checker;
     struct repair_file file;   /* the one being checked */
     struct binlog_end last;    /* the newest file when the pass began */
     struct repair_file resume; /* the name that DATA/scrub had at the start; era 0: none */
@@ -80,7 +80,7 @@ static void scrub_read_soon(void *arg)
 
 static void scrub_read_piece(struct env_timer *timer)
 {
-    repair_check(CONTAINER_OF(timer, struct scrub, pause)->reader);
+    repair_check(CONTAINER_OF(timer, struct scrub, pause)->checker);
 }
 
 /* Goes on with file number `at`, or with the next one that can be checked. */
@@ -93,7 +93,7 @@ static void scrub_from_file(struct scrub *s, size_t at)
                      setting_number(c->state, SETTING_ID_scrub_interval);
     for (; has_files && at <= last; at++) {
         if (cluster_file_facts(c, at, &s->file)) {
-            repair_select(s->reader, &s->file);
+            repair_select(s->checker, &s->file);
             store_drain(c->store, scrub_read_soon, s); /* the state is ahead of the files */
             return;
         }
@@ -174,13 +174,13 @@ void cluster_scrub_open(struct cluster *c, const char *data_dir)
 {
     struct pass first = {.is_first = true, .began_at = env_now(c->loop)};
     c->scrub = MEM_NEW(struct scrub, .cluster = c, .log = first, .files = first);
-    c->scrub->reader = repair_open(c->loop, data_dir, "scrub", scrub_on_piece_read, c->scrub);
-    repair_keep_bookmark(c->scrub->reader, data_dir, &c->scrub->resume);
+    c->scrub->checker = repair_open(c->loop, data_dir, "scrub", scrub_on_piece_read, c->scrub);
+    repair_keep_bookmark(c->scrub->checker, data_dir, &c->scrub->resume);
     env_timer_open(c->loop, &c->scrub->pause, scrub_read_piece);
 }
 
 void cluster_scrub_close(struct cluster *c)
 {
     env_timer_close(&c->scrub->pause);
-    repair_close(c->scrub->reader);
+    repair_close(c->scrub->checker);
 }

@@ -77,7 +77,7 @@ struct entry_file {
 enum { ENTRY_PLAIN, ENTRY_LZ4 };
 
 /* The events are in the entry itself, or in `unpacked`, a separate block. `txns` is in the entry;
- * read it with entry_txn_next. The reader of an entry frees that block with entry_events_free, or
+ * read it with entry_txn_next. Whoever reads an entry frees that block with entry_events_free, or
  * passes it on. */
 struct entry_events {
     uint64_t era;

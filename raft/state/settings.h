@@ -2,7 +2,7 @@
  * values are replicated state.
  *
  * SET GLOBAL holdfast_NAME = value, SHOW SETTINGS, holdfast setting list|set. A setting that was
- * never set, or was set to DEFAULT, has the table's value. Readers ask for the value whenever they
+ * never set, or was set to DEFAULT, has the table's value. Callers ask for the value whenever they
  * need it, on the loop env. */
 #ifndef HOLDFAST_RAFT_SETTINGS_H
 #define HOLDFAST_RAFT_SETTINGS_H

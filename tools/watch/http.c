@@ -229,16 +229,16 @@ static void answer_proxy(struct MHD_Connection *c, struct watch *watch, const ch
     }
 }
 
-static void answer_readers(struct MHD_Connection *c, struct watch *watch, const char *replica,
-                           struct response *r)
+static void answer_lag_check(struct MHD_Connection *c, struct watch *watch, const char *replica,
+                             struct response *r)
 {
     if (!watch_lock(watch)) {
         respond(r, HTTP_UNAVAILABLE, SILENT);
         return;
     }
-    r->code =
-        readers_answer(watch, replica, MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "lag"),
-                       MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "ignore"), r->text);
+    r->code = lag_check_answer(
+        watch, replica, MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "lag"),
+        MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "ignore"), r->text);
     watch_unlock(watch);
 }
 
@@ -253,7 +253,7 @@ static void answer_node(struct MHD_Connection *c, struct watch *watch, const cha
     } else if (!strcmp(url, "/proxy/source") || !strcmp(url, "/proxy/report")) {
         answer_proxy(c, watch, url_after(url, "/proxy/"), r);
     } else if (replica || !strcmp(url, "/replicas")) {
-        answer_readers(c, watch, replica, r);
+        answer_lag_check(c, watch, replica, r);
     } else if (!(path && path->is_open) && !admit(c, watch, r)) {
         return;
     } else if (path) {

@@ -203,12 +203,12 @@ void watch_put_overview_page(struct buf *text);
 extern const struct path PATHS[];
 extern const size_t PATHS_COUNT;
 
-/* ---- readers.c ---- */
+/* ---- lag_check.c ---- */
 
 /* Answers /replica/NAME?lag=SECONDS, or /replicas?lag=SECONDS&ignore=LIST if `name` is NULL.
  * Returns the HTTP status. `lag` and `ignore` are NULL if they were not given. */
-int readers_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
-                   struct buf *text);
+int lag_check_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
+                     struct buf *text);
 
 /* ---- history.c ---- */
 

@@ -461,8 +461,8 @@ int archive_delete_file(struct archive *a, const struct archive_name *name, stru
     if (rv == E_NOTFOUND || rv == E_CORRUPT) {
         rv = archive_list_objects(a, LAYOUT_SEGMENT, name, &found, em);
     }
-    /* The mark tells readers that the segments are missing on purpose. If it cannot be written, the
-     * storage may be full, and needs the deletion all the more. */
+    /* The mark tells other programs that the segments are missing on purpose. If it cannot be
+     * written, the storage may be full, and needs the deletion all the more. */
     struct layout_object object = {.kind = LAYOUT_EXPIRED, .name = *name};
     LOCAL_STR(mark) = layout_key(a->cluster, &object);
     if (!rv && (file.size || found.n) &&

@@ -2,7 +2,7 @@
  *
  * A running cluster replaces pieces by segments and descriptions, and writes those before it
  * deletes the pieces. So the pieces are always listed first: whatever is gone by then is in the
- * second listing. A piece that disappears after the listing makes the reader list again.
+ * second listing. A piece that disappears after the listing makes the caller list again.
  *
  * Anybody who can write to the storage can add a name to a listing. A name therefore only says
  * where to look: it must not hide a file or change the order of files unless its object has been
@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LISTINGS = 4 }; /* in a row that lead to nothing, before a reader gives up */
+enum { LISTINGS = 4 }; /* in a row that lead to nothing, before the caller gives up */
 
 void object_list_free(struct object_list *list)
 {

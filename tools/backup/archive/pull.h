@@ -1,4 +1,4 @@
-/* pull.h: holdfast archive pull: downloads the blocks that the readers of a node ask for into its
+/* pull.h: holdfast archive pull: downloads the blocks that the iterators of a node ask for into its
  * cache (storage/cache.h). The node runs it as a child process. For a temporary node, the restore
  * does. */
 #ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_PULL_H

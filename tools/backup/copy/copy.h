@@ -79,7 +79,7 @@ bool dump_list_tables(struct run *r, struct server *reader, struct result *table
 /* Appends the rows of a table to `held`, as length-encoded statements. NULL: sends them at once. */
 void dump_table(struct copy *c, struct dumping *g, struct server *reader, const char *database,
                 const char *name, struct buf *held);
-/* Sends the rows of these tables to the load. The reader must have begun its snapshot. */
+/* Sends the rows of these tables to the load. `reader` must have begun its snapshot. */
 bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
                const struct result *tables);
 

@@ -110,7 +110,7 @@ bool dump_open_reader(struct copy *c, struct server *reader)
     /* Otherwise MariaDB keeps the lock of each table after ROLLBACK TO SAVEPOINT. */
     server_ask(r, reader, "SET SESSION sql_log_bin = OFF");
     server_ask(r, reader, "SET SESSION character_set_results = binary"); /* as they are stored */
-    /* The reader waits for the load, and a limit that is meant for clients must not end it. */
+    /* This connection waits for the load, and a limit that is meant for clients must not end it. */
     return server_ask(r, reader, "SET SESSION net_write_timeout = %d", TABLE_WAIT_S);
 }
 

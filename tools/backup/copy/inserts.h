@@ -21,7 +21,7 @@ struct inserts_sink {
     bool (*accept_inexact)(void *arg);
 };
 
-/* `from` and `into` are quoted names. The reader needs character_set_results = binary, and is
+/* `from` and `into` are quoted names. The connection needs character_set_results = binary, and is
  * unusable after a failure. Returns the number of rows. */
 uint64_t inserts_read(struct run *r, struct server *reader, const struct exact_table *table,
                       const char *from, const char *into, const struct inserts_sink *sink);

@@ -90,7 +90,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
                             : "%s is already the source",
                         s->name);
     }
-    if (planned && options->kills) { /* a reader's global lock would fail the inspection */
+    if (planned && options->kills) { /* a client's global lock would fail the inspection */
         read_only_end_relays(r, s);
     }
     if (planned) {

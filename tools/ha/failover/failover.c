@@ -150,7 +150,7 @@ static bool catch_up_may_begin(const struct failover_run *p, const struct candid
     return p->began_at > 0 && (is_first_choice(p, c) || clock_seconds() >= p->others_at);
 }
 
-/* A backup, a dump or any reader of a replica can hold a lock that its applier needs. */
+/* A backup, a dump or any client of a replica can hold a lock that its applier needs. */
 static void catch_up_work(struct run *r, struct candidate *c, void *arg)
 {
     enum { SOON_MS = 4, LATER_MS = 100 };

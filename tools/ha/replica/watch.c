@@ -112,7 +112,7 @@ static bool watched_open(struct watched *w)
     return server_ask(w->r, s, "SET SESSION wait_timeout = 60");
 }
 
-/* The leader stops the threads for a moment when it moves a replica. Readers must not be sent away
+/* The leader stops the threads for a moment when it moves a replica. Clients must not be sent away
  * for that. */
 static void watched_await_move(struct watched *w)
 {

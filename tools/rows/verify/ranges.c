@@ -13,7 +13,7 @@
 
 enum {
     RANGE_MS = 100,         /* the time in which a range should be read */
-    BLOCKING_RANGE_MS = 20, /* the same for an engine whose writers wait for readers */
+    BLOCKING_RANGE_MS = 20, /* the same for an engine whose writes wait for reads */
     START_ROWS = 1000,
     MIN_ROWS = 10,
     MAX_ROWS = 200000,

@@ -54,7 +54,7 @@ struct scan {
     char lead_start[VERIFY_PLACE_SIZE]; /* of the group that the scan follows */
     enum verify_need lead_need;
 
-    struct scan_member *reader; /* it has the source */
+    struct scan_member *holder; /* it has the source */
     double work_s, unrested_s, rest_until;
     uint32_t checked_id;
     double checked_at;
@@ -269,11 +269,11 @@ bool scan_take_source(struct scan_member *m, double now, double *pause_s)
     struct scan *s = m->scan;
     m->wanted_at = now;
     *pause_s = scan_rest_left(m, now);
-    if (s->reader != m &&
-        (s->reader || *pause_s > 0 || (m->may_be_put_off && scan_must_give_way(m, now)))) {
+    if (s->holder != m &&
+        (s->holder || *pause_s > 0 || (m->may_be_put_off && scan_must_give_way(m, now)))) {
         return false;
     }
-    s->reader = m;
+    s->holder = m;
     m->may_be_put_off = false;
     return true;
 }
@@ -281,13 +281,13 @@ bool scan_take_source(struct scan_member *m, double now, double *pause_s)
 void scan_release_source(struct scan_member *m)
 {
     struct scan *s = m->scan;
-    if (s->reader != m) {
+    if (s->holder != m) {
         return;
     }
     if (s->promised) {
         scan_drop(s, s->promised);
     }
-    s->reader = NULL;
+    s->holder = NULL;
     s->promised = NULL;
 }
 
@@ -381,7 +381,7 @@ double scan_take_answer(struct scan_member *m, struct scan_question q, struct re
 void scan_promise_answer(struct scan_member *m, struct scan_question q, double now)
 {
     struct scan *s = m->scan;
-    CHECK(s->reader == m && !s->promised);
+    CHECK(s->holder == m && !s->promised);
     struct kept_answer *a = mem_new(sizeof *a + s->options.members * sizeof *a->is_taken);
     a->key = mem_str(q.key);
     a->source_id = q.source_id;
@@ -395,7 +395,7 @@ void scan_give_answer(struct scan_member *m, const struct result *answer, double
 {
     struct scan *s = m->scan;
     struct kept_answer **slot = s->promised;
-    CHECK(s->reader == m && slot);
+    CHECK(s->holder == m && slot);
     s->promised = NULL;
     if (!scan_mark_taken(m, slot)) {
         return;

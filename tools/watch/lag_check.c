@@ -1,9 +1,9 @@
-/* readers.c: /replica/NAME?lag=SECONDS tells a load balancer whether readers may use a server.
+/* lag_check.c: /replica/NAME?lag=SECONDS tells a load balancer whether clients may use a server.
  * /replicas?lag=SECONDS tells a tool whether all replicas keep up with its writes.
  *
  * The node answers from its own sightings (node/replicas/roster.h), so an election changes
  * nothing. A replica that has just lost its node still counts while its lag allows it: it has
- * another node within seconds, and its readers should not notice.
+ * another node within seconds, and its clients should not notice.
  *
  * The paths need no login, so a reason names no other server and quotes no error. */
 #include "tools/watch/watch.h"
@@ -22,7 +22,7 @@
 
 enum { DEFAULT_LAG_S = 5, LAG_DIGITS_MAX = 9, TOPOLOGY_VALID_MS = 200 };
 
-static const struct topology_item *readers_find(const struct topology *t, const char *name)
+static const struct topology_item *lag_check_find(const struct topology *t, const char *name)
 {
     for (size_t i = 0; i < t->n; i++) {
         const struct topology_item *item = &t->items[i];
@@ -34,7 +34,7 @@ static const struct topology_item *readers_find(const struct topology *t, const 
     return NULL;
 }
 
-static int readers_judge(const struct topology_item *item, uint64_t allowed, struct buf *text)
+static int lag_check_judge(const struct topology_item *item, uint64_t allowed, struct buf *text)
 {
     if (!item) {
         buf_str(text, "no: the cluster knows no server with this HOST:PORT\n");
@@ -53,7 +53,7 @@ static int readers_judge(const struct topology_item *item, uint64_t allowed, str
     return HTTP_UNAVAILABLE;
 }
 
-static bool readers_is_ignored(const struct topology_item *item, const char *ignore)
+static bool lag_check_is_ignored(const struct topology_item *item, const char *ignore)
 {
     char id[24];
     snprintf(id, sizeof id, "%" PRIu64, item->id);
@@ -63,19 +63,19 @@ static bool readers_is_ignored(const struct topology_item *item, const char *ign
 
 /* Without any replica the answer is no: the replicas may still be below the source, where nobody
  * measures them. */
-static int readers_judge_all(const struct topology *t, uint64_t allowed, const char *ignore,
-                             struct buf *text)
+static int lag_check_judge_all(const struct topology *t, uint64_t allowed, const char *ignore,
+                               struct buf *text)
 {
     size_t n = 0;
     for (const struct topology_item *item = t->items; item < t->items + t->n; item++) {
-        if (!topology_is_awaited(item) || readers_is_ignored(item, ignore)) {
+        if (!topology_is_awaited(item) || lag_check_is_ignored(item, ignore)) {
             continue;
         }
         if (!item->known) {
             buf_str(text, MSG_LAG_NOT_MEASURED);
             return HTTP_UNAVAILABLE;
         }
-        if (readers_judge(item, allowed, text) != HTTP_OK) {
+        if (lag_check_judge(item, allowed, text) != HTTP_OK) {
             buf_str(text, "That is one replica's answer; holdfast server list shows all\n");
             return HTTP_UNAVAILABLE;
         }
@@ -87,8 +87,8 @@ static int readers_judge_all(const struct topology *t, uint64_t allowed, const c
     return n ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
-int readers_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
-                   struct buf *text)
+int lag_check_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
+                     struct buf *text)
 {
     if (lag && (!lag[0] || lag[strspn(lag, "0123456789")] || strlen(lag) > LAG_DIGITS_MAX)) {
         buf_str(text, "invalid lag; give whole seconds, such as ?lag=5\n");
@@ -104,6 +104,6 @@ int readers_answer(struct watch *watch, const char *name, const char *lag, const
         return HTTP_UNAVAILABLE;
     }
     uint64_t allowed = lag ? strtoull(lag, NULL, 10) : DEFAULT_LAG_S;
-    return name ? readers_judge(readers_find(&watch->topology, name), allowed, text)
-                : readers_judge_all(&watch->topology, allowed, ignore, text);
+    return name ? lag_check_judge(lag_check_find(&watch->topology, name), allowed, text)
+                : lag_check_judge_all(&watch->topology, allowed, ignore, text);
 }
