@@ -81,7 +81,7 @@ static bool source_answers(const struct failover *f, const struct voters *voters
 }
 
 /* An operator may have made the source writable manually. */
-static bool source_is_closed(const struct failover *f, const struct monitor_report *monitor)
+static bool source_is_unwritable(const struct failover *f, const struct monitor_report *monitor)
 {
     const struct source_change *change = source_change_unfinished(failover_state(f));
     if (monitor->checks->n && !monitor->checks->read_only) {
@@ -175,7 +175,7 @@ static void observe_source(struct failover *f, const struct voters *voters,
                       (barrier.holds_commits &&
                        (barrier.guard.is_known || commit_s >= WAITS_S || o->link == LINK_DENIED));
     o->lacks_all_guards = lacks_all_guards(f);
-    o->is_closed = source_is_closed(f, monitor);
+    o->is_unwritable = source_is_unwritable(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);
     o->probe_hangs = commit_s >= ANSWER_S;
     o->large_commit_may_last = env_now(f->loop) < link.large_until ||

@@ -154,9 +154,9 @@ static void begin_login(struct session *s)
 static const struct user_account *find_login_account(const struct session *s, const char *user)
 {
     const struct user_account *account = view_user(s->worker->view, user, s->sql.host);
-    bool closed = account &&
+    bool barred = account &&
                   (account->locked || (account->require_tls && !wire_tls(s->wire) && !s->is_local));
-    return closed ? NULL : account;
+    return barred ? NULL : account;
 }
 
 static int lookup_account_secret(void *arg, const char *user, struct account_secret *out)

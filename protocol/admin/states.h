@@ -137,7 +137,7 @@ enum replication_state {
     REPLICATION_DISCONNECTED, /* it has tried to connect for longer than that */
     REPLICATION_RECEIVER_STOPPED,
     REPLICATION_APPLIER_STOPPED,
-    REPLICATION_CLOSED, /* it replicates, but only administrators can log in */
+    REPLICATION_CLOSED, /* it replicates, but is offline: only administrators can log in */
     REPLICATION_NONE,
     REPLICATION_UNREACHABLE,
     REPLICATION_STATES

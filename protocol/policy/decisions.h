@@ -87,12 +87,12 @@ struct write_facts {
     bool has_one_source; /* the cluster follows one address, so no other tool chooses the source */
 };
 
-/* Does a local data change make the gate close this server? */
+/* Does a local data change make the gate take this server offline? */
 bool decide_forbidding_writes(const struct policy *policy, const struct write_facts *facts);
 
 enum offline_reason { OFFLINE_NOT_NEEDED, OFFLINE_FOR_HOOK, OFFLINE_FOR_XA };
 
-/* Why does an old source have to stay closed to clients? */
+/* Why does an old source have to stay offline? */
 enum offline_reason decide_offline(const struct policy *policy, bool hook_is_pending,
                                    bool has_prepared_xa);
 
@@ -104,7 +104,7 @@ enum server_role decide_role(enum mode mode, struct server_status status, bool h
 bool decide_admission(enum server_state state, bool failover_is_imminent);
 
 enum start_mode {
-    START_CLOSED,     /* read-only, and closed to ordinary accounts */
+    START_CLOSED,     /* read-only and offline; named after its value in JSON */
     START_READABLE,   /* read-only */
     START_REPLICA,    /* read-only; scheduled events as the user has configured them */
     START_WRITABLE,   /* by `gate override --writable`: takes writes, and waits for no ACK */
@@ -118,7 +118,7 @@ struct start_facts {
     bool has_majority;
     enum server_role role; /* the majority's answer */
     bool had_crashed;      /* earlier, and the cluster has not opened the server since */
-    bool stays_offline;    /* the cluster keeps this replica closed to clients */
+    bool stays_offline;    /* the cluster keeps this replica offline */
     bool has_waited_long;  /* for a majority */
     bool crashed;
     bool ends_with_own; /* the server itself has written the last transaction of its binlog */

@@ -26,7 +26,7 @@
  * code is stored and appears in JSON, so it must not change. The order of the rows is free. */
 #define FINDINGS(F) \
     F(not_built, "it is not built yet (holdfast replica add $H)") \
-    F(closed, "it is closed to clients (holdfast replica rejoin $H)") \
+    F(closed, "it is offline for ordinary accounts (holdfast replica rejoin $H)") \
     F(script_would_hang, "it has no gate, and the script of its MySQL package writes to it during an upgrade") \
     F(same_uuid, "it has the same server_uuid as $1") \
     F(commits_wait, "commits there are waiting for an ACK that will not arrive") \

@@ -50,7 +50,7 @@
       "clients must not read data that may be rolled back or is incomplete", \
       "the previous value returns when the server is opened. After a release or `gate uninstall`, a restart also opens it") \
     V("event_scheduler", "event_scheduler", \
-      "`OFF` on a source that is being replaced, on a server that is being rebuilt, and on one that the gate starts closed; a new source gets the old one's value", \
+      "`OFF` on a source that is being replaced, on a server that is being rebuilt, and on one that the gate starts offline; a new source gets the old one's value", \
       "events would write on a server that is not the source", \
       "stays until a promotion or a restart") \
     V("", "gtid_strict_mode", \

@@ -77,7 +77,8 @@ static struct decision find_stall(const struct observation *o)
     if (volume.cause || o->has_new_commit) {
         return volume;
     }
-    if (o->is_closed && o->link != LINK_BROKEN) { /* else another leader may be able to open it */
+    if (o->is_unwritable &&
+        o->link != LINK_BROKEN) { /* else another leader may be able to open it */
         return found(CAUSE_HUNG, "the source cannot be made writable");
     }
     bool is_overloaded = o->guard.health == VOLUME_OVERLOADED;
@@ -175,8 +176,8 @@ static void choose_failover(const struct observation *o, struct decision *d)
                        !o->is_blind;
     d->explanation = find_stall_obstacle(o, d);
     if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
-        /* No client writes on a source that is closed, so its load cannot cause flapping. */
-        uint64_t limit_ms = o->stall_limit_ms * (o->is_closed ? 1 : o->flap_factor);
+        /* No client writes on a read-only source, so its load cannot cause flapping. */
+        uint64_t limit_ms = o->stall_limit_ms * (o->is_unwritable ? 1 : o->flap_factor);
         uint64_t ms = time_until(o, limit_ms);
         ms = o->guarded_ms < limit_ms && o->guarded_ms < o->stalled_ms ? limit_ms - o->guarded_ms
                                                                        : ms;

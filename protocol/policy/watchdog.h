@@ -1,4 +1,4 @@
-/* watchdog.h: the closed list of causes for which a source is replaced, as one pure function from
+/* watchdog.h: the complete list of causes for which a source is replaced, as one pure function from
  * what the leader observes to what it does next. node/failover/watchdog.c fills in the observation.
  *
  * Whatever is not on the list belongs to the application, and never causes a failover: locks,
@@ -55,7 +55,7 @@ struct observation {
     enum link_state link;
     bool commits_wait;     /* at the barrier, or for an ACK */
     bool lacks_all_guards; /* they wait for a guard, and no other server's guard is heard either */
-    bool is_closed;        /* the cluster has to make the source writable, and has not managed to */
+    bool is_unwritable;    /* the cluster has to make the source writable, and has not managed to */
     bool statements_hang;  /* on two established connections */
     bool probe_hangs;      /* its COMMIT has neither returned nor reported a lock timeout */
     bool large_commit_may_last; /* a large transaction has arrived, and no probe has followed it */

@@ -56,7 +56,7 @@ def names_from(file, pattern, form):
 
 def start_options():
     text = "".join(re.search(pattern, (SOURCES / file).read_text(), re.S)[0] for file, pattern in [
-        ("tools/ha/gate/start.c", r"void start_put_options.*?\n\}"), ("protocol/dialect/settings.def", r"TEXT\(closed_start_options.*?\)\n")])
+        ("tools/ha/gate/start.c", r"void start_put_options.*?\n\}"), ("protocol/dialect/settings.def", r"TEXT\(offline_start_options.*?\)\n")])
     return [name.replace("-", "_") for string in strings_in(text) for name in re.findall(r"(?:^|\\n)([\w-]+)=", string)]
 
 

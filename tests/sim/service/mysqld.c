@@ -377,13 +377,13 @@ static void mysqld_stopping(void *arg)
     m->on_start_or_end(m);
 }
 
-void mysqld_start(struct mysqld *m, bool is_closed)
+void mysqld_start(struct mysqld *m, bool is_offline)
 {
     for (size_t i = 0; i < sizeof DEFAULTS / sizeof *DEFAULTS; i++) {
         struct variable *v = &m->variables[i];
         memcpy(v->value, v->persisted[0] ? v->persisted : DEFAULTS[i].value, sizeof v->value);
     }
-    mysqld_set(m, "offline_mode", is_closed ? "ON" : "OFF", false);
+    mysqld_set(m, "offline_mode", is_offline ? "ON" : "OFF", false);
     source_sim_start(m->source);
 }
 

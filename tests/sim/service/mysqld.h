@@ -113,7 +113,7 @@ struct mysqld {
 
 struct mysqld *mysqld_new(struct sim_host *host, uint32_t server_id);
 /* It starts with its persisted variables, and read-only, as behind a gate. */
-void mysqld_start(struct mysqld *m, bool is_closed);
+void mysqld_start(struct mysqld *m, bool is_offline);
 struct variable *mysqld_variable(struct mysqld *m, const char *name); /* NULL: unknown */
 bool mysqld_is_on(struct mysqld *m, const char *name);
 void mysqld_set(struct mysqld *m, const char *name, const char *value, bool persists);

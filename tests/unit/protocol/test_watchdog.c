@@ -46,7 +46,7 @@ static void five_causes_replace_the_source(void)
     EXPECT_FAILOVER(CAUSE_PATH, o.link = LINK_BROKEN);
     EXPECT_FAILOVER(CAUSE_PATH, o.link = LINK_DENIED, o.commits_wait = true);
     EXPECT_FAILOVER(CAUSE_HUNG, o.statements_hang = true);
-    EXPECT_FAILOVER(CAUSE_HUNG, o.is_closed = true);
+    EXPECT_FAILOVER(CAUSE_HUNG, o.is_unwritable = true);
     EXPECT_FAILOVER(CAUSE_HUNG, o.probe_hangs = true);
 }
 
@@ -83,9 +83,9 @@ static void a_failover_must_be_able_to_help(void)
     EXPECT_NOTHING(CAUSE_NONE, o.is_gone = o.awaits_recovery = true);
     EXPECT_NOTHING(CAUSE_NONE, o.is_gone = o.is_changing = true);
     EXPECT_NOTHING(CAUSE_SILENT, o.is_gone = true, o.is_automatic = false);
-    EXPECT_NOTHING(CAUSE_HUNG, o.is_closed = o.is_spent = true);
-    EXPECT_NOTHING(CAUSE_HUNG, o.is_closed = true, o.stall_limit_ms = 0);
-    EXPECT_NOTHING(CAUSE_HUNG, o.is_closed = true, o.has_candidate = false);
+    EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = o.is_spent = true);
+    EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = true, o.stall_limit_ms = 0);
+    EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = true, o.has_candidate = false);
     EXPECT_NOTHING(CAUSE_PATH, o.commits_wait = o.lacks_all_guards = true);
     EXPECT_NOTHING(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.has_healthy_candidate = false);
     EXPECT_NOTHING(CAUSE_VOLUME, o.guard.health = VOLUME_FULL, o.replaced_weak_source = true);
@@ -122,10 +122,10 @@ static void the_invariants_hold_for_any_observation(void)
 {
     struct observation o;
     bool *const flags[] = {
-        &o.is_changing, &o.awaits_recovery,       &o.can_store,      &o.is_gone,
-        &o.answers,     &o.expects_commits,       &o.has_new_commit, &o.commits_wait,
-        &o.is_closed,   &o.probe_hangs,           &o.lacks_facts,    &o.is_automatic,
-        &o.is_spent,    &o.has_healthy_candidate, &o.is_blind};
+        &o.is_changing,   &o.awaits_recovery,       &o.can_store,      &o.is_gone,
+        &o.answers,       &o.expects_commits,       &o.has_new_commit, &o.commits_wait,
+        &o.is_unwritable, &o.probe_hangs,           &o.lacks_facts,    &o.is_automatic,
+        &o.is_spent,      &o.has_healthy_candidate, &o.is_blind};
     unsigned failovers = 0;
     enum { FLAGS = sizeof flags / sizeof *flags };
     for (unsigned n = 0; n < (unsigned)VOLUME_HEALTHS * CAUSES * 5 << FLAGS; n++) {

@@ -8,7 +8,7 @@
 
 static const struct policy MANAGED = {.mode = MODE_MANAGED};
 
-static void a_possible_source_is_never_closed(void)
+static void a_possible_source_is_never_offline(void)
 {
     struct write_facts f = {.is_known = true, .has_one_source = true};
     for (f.state = 0; f.state < SERVER_STATES; f.state++) {
@@ -93,7 +93,7 @@ static void statements_are_described_without_values(void)
     }
 }
 
-UNIT_MAIN("writes", UNIT_TEST(a_possible_source_is_never_closed),
+UNIT_MAIN("writes", UNIT_TEST(a_possible_source_is_never_offline),
           UNIT_TEST(an_offline_old_source_is_a_candidate),
           UNIT_TEST(accounts_and_routines_prevent_no_failover),
           UNIT_TEST(statements_are_described_without_values))

@@ -87,7 +87,7 @@ static void the_binlog_tells_the_server_id_and_a_crash(void)
     put_text("db1-relay-bin.index", "./missing\n");
     put_binlog("db1-bin.000001", 7, true);
     struct ran r = pass_gate(&node);
-    EXPECT(r, 0, "closed", "");
+    EXPECT(r, 0, "offline", "");
     UNIT_TRUE(init_file_has("max_user_connections = -1;") && init_file_has("enabled = ON;"));
     put_binlog("db1-bin.000001", 7, false);
     r = pass_gate(&node);
@@ -112,7 +112,7 @@ static void a_replaced_source_that_has_replicated_is_not_rewound(void)
     put_text("b.000004", "");
     put_text("master.info", "33\n");
     struct ran r = pass_gate(&node);
-    EXPECT(r, 0, "it has crashed) starts read-only and closed", "");
+    EXPECT(r, 0, "it has crashed) starts read-only and offline", "");
     UNIT_TRUE(!init_file_has("semi_sync")); /* its applier would wait for an ACK */
     fake_node_stop(&node);
 }

@@ -35,8 +35,8 @@ uint64_t scratch_free_space(const char *path)
 /* ---- lending ---- */
 
 /* A program of the borrower may still be running. So each step is relative to an open directory
- * and follows no link, and a directory is closed to the borrower before it is listed. Returns 0 or
- * an errno value. */
+ * and follows no link, and a directory is made inaccessible to the borrower before it is listed.
+ * Returns 0 or an errno value. */
 static int reclaim_entry(int parent, const char *name, uid_t borrower, struct owner owner,
                          unsigned depth)
 {

@@ -48,7 +48,7 @@ bool demotion_end_sessions(struct run *r, struct server *s)
     }
     if (demotion_obstacle(r, s)) {
         known_server_note_demotion(r, s->server_id, true);
-        read_only_close(r, s);
+        read_only_take_offline(r, s);
         known_servers_read(r); /* for the limit of connections that it has stored */
     }
     s->has_lost_clients = read_only_end_clients(r, s);
@@ -58,7 +58,8 @@ bool demotion_end_sessions(struct run *r, struct server *s)
 bool demotion_finish(struct run *r, struct server *s, double seconds)
 {
     double end = clock_seconds() + seconds;
-    for (const char *obstacle; read_only_is_closed(r, s) && (obstacle = demotion_obstacle(r, s));) {
+    for (const char *obstacle;
+         read_only_is_offline(r, s) && (obstacle = demotion_obstacle(r, s));) {
         if (clock_seconds() >= end) {
             known_server_note_demotion(r, s->server_id, true);
             run_say(r, "%s stays offline until %s. The leader then brings it online.", s->name,

@@ -269,16 +269,16 @@ bool read_only_stop_administrators(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-/* ---- closed to ordinary accounts ---- */
+/* ---- offline: only administrators can log in ---- */
 
-bool read_only_is_closed(struct run *r, struct server *s)
+bool read_only_is_offline(struct run *r, struct server *s)
 {
     return value_is_yes(server_value(r, s, "SELECT @@GLOBAL.%s", s->dialect.offline_test));
 }
 
-bool read_only_close(struct run *r, struct server *s)
+bool read_only_take_offline(struct run *r, struct server *s)
 {
-    if (read_only_is_closed(r, s)) {
+    if (read_only_is_offline(r, s)) {
         return run_ok(r);
     }
     if (s->dialect.has_offline_mode) {
@@ -290,14 +290,14 @@ bool read_only_close(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     if (!server_change(r, s, "SET GLOBAL max_user_connections = -1") && s->conn) {
         run_recover(r, attempt,
-                    "the server cannot be closed until it has restarted through its gate");
+                    "the server cannot be taken offline until it has restarted through its gate");
     }
     return run_ok(r);
 }
 
 bool read_only_admit_clients(struct run *r, struct server *s)
 {
-    if (!read_only_is_closed(r, s)) {
+    if (!read_only_is_offline(r, s)) {
         return run_ok(r);
     }
     if (s->dialect.has_offline_mode) {

@@ -57,13 +57,13 @@ bool read_only_admit_administrators(struct run *r, struct server *s);
 bool read_only_stop_administrators(struct run *r, struct server *s);
 
 /* Is it offline, so that only administrators can log in? */
-bool read_only_is_closed(struct run *r, struct server *s);
-/* Closes the server. MariaDB refuses that if it was started with max_user_connections = 0, as it
+bool read_only_is_offline(struct run *r, struct server *s);
+/* Takes it offline. MariaDB refuses that if it was started with max_user_connections = 0, as it
  * may have been before it got its gate. That is only a warning. Needs s->server_id. */
-bool read_only_close(struct run *r, struct server *s);
+bool read_only_take_offline(struct run *r, struct server *s);
 bool read_only_admit_clients(struct run *r, struct server *s);
 /* Appends the statements that would let the cluster's own account into the server while it is
- * closed; nothing if it gets in. Each has a `separator` before it. */
+ * offline; nothing if it gets in. Each has a `separator` before it. */
 bool read_only_check_cluster_login(struct run *r, struct server *s, const char *account,
                                    const char *separator, struct buf *remedy);
 

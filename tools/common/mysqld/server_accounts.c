@@ -133,7 +133,7 @@ static void account_grant_if_allowed(struct run *r, struct server *s, const char
     }
 }
 
-/* The link must get into a source that the gate has closed to ordinary accounts. */
+/* The leader must be able to log in to a source that the gate has started offline. */
 static void account_grant_replication(struct run *r, struct server *s,
                                       const struct account_set *set, const char *name)
 {

@@ -304,7 +304,7 @@ static void change_demote_old(struct change_runner *c)
         run_fail(r, ERROR_errant_transactions, "it has errant transactions: holdfast check %s",
                  s->name);
     }
-    bool has_restarted = read_only_is_closed(r, s); /* a rejoin then has to check it */
+    bool has_restarted = read_only_is_offline(r, s); /* a rejoin then has to check it */
     /* On MariaDB, writes of administrators wait for our lock, and would run once it is released. */
     demotion_end_sessions(r, s);
     if (r->options.dry_run) {

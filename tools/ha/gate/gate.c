@@ -3,11 +3,11 @@
  * Happy path: tell the cluster that the server is starting, and ask a majority for its current
  * role.
  *
- *     the source               read-only; after a crash also closed, because the cluster has to
+ *     the source               read-only; after a crash also offline, because the cluster has to
  *                              take its last transactions before anybody reads them; a torn end
  *                              of its binlog is removed first
  *     a replica                read-only
- *     a replaced source        closed; after a crash it is rewound first
+ *     a replaced source        offline; after a crash it is rewound first
  *     unmanaged                as the user has configured it
  *
  * The cluster then opens the server in its role. A server that was relaxed when its host crashed is
@@ -38,7 +38,7 @@
 
 /* clang-format off */
 #define MSG_NOT_STARTED \
-    "The server was not started, because %s. To start it once anyway, closed to ordinary accounts, run this and start it again:\n" \
+    "The server was not started, because %s. To start it once anyway, offline for ordinary accounts, run this and start it again:\n" \
     "holdfast gate override --data-dir %s"
 /* clang-format on */
 
@@ -415,7 +415,7 @@ static void gate_last_resort(struct run *r, void *arg)
 void gate_pass(struct run *r, struct local_server *s)
 {
     static const char *const how[START_MODES] = {
-        [START_CLOSED] = "read-only and closed; the cluster opens it",
+        [START_CLOSED] = "read-only and offline, until the cluster admits clients",
         [START_READABLE] = "read-only",
         [START_REPLICA] = "read-only",
         [START_WRITABLE] = "writable and unprotected, as requested by holdfast gate override",

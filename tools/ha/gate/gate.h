@@ -9,7 +9,7 @@
  *     supervisor.c while it runs: the guard, which keeps the next three running
  *     feeder.c     tells the barrier (local_barrier.h) how much the cluster holds
  *     volumes.c    tests the server's volumes
- *     guard.c      ends a replaced source, and closes a replica that takes a write
+ *     guard.c      ends a replaced source, and takes a replica offline after a local write
  *     leave.c      before an orderly stop
  *     stopped.c    while its unit is stopped: restricts starts outside the unit
  *     wrapper.c    does all three around the server's command

@@ -36,7 +36,7 @@
 enum {
     ASK_MS = 500,     /* between two questions */
     DENIED_MS = 5000, /* the same after a refused login, which the node logs */
-    REPORTS_MAX = 20, /* of one write, while the server cannot be closed */
+    REPORTS_MAX = 20, /* of one write, while the server cannot be taken offline */
     SILENCE_S = 2,    /* without a majority, before the syncs are restored */
     EXPIRE_S = 60,    /* between two looks for expired files */
     NODES_S = 10,     /* between two renewals of the list of nodes, except on the source */
@@ -85,9 +85,10 @@ struct write_watch {
 
 /* Returns false if it has to be tried again.
  *
- * This never closes a source. The leader refuses the report if the server is or is becoming the
- * source, or has written the transaction as the source. A promotion that begins after the report
- * kills our session, which is therefore opened before the report, and never again after it. */
+ * This never takes a source offline. The leader refuses the report if the server is or is becoming
+ * the source, or has written the transaction as the source. A promotion that begins after the
+ * report kills our session, which is therefore opened before the report, and never again after it.
+ */
 static bool guard_answer_write(struct asker *a, const struct local_server *s, struct write_watch *w)
 {
     struct run *r = a->r;
@@ -120,12 +121,12 @@ static bool guard_answer_write(struct asker *a, const struct local_server *s, st
         r,
         "This server is not the source, but has logged the transaction %s (%s). Taking it offline:",
         write->gtid, write->text);
-    bool is_closed = read_only_close(r, &session) && read_only_end_clients(r, &session);
+    bool is_offline = read_only_take_offline(r, &session) && read_only_end_clients(r, &session);
     /* Administrators can still log in. */
     server_change(r, &session, "SET GLOBAL %s = %s", session.dialect.strictest_read_only,
                   session.dialect.has_read_only_levels ? "NO_LOCK_NO_ADMIN" : "ON");
     buf_reset(&r->statements);
-    return is_closed;
+    return is_offline;
 }
 
 static void guard_check_writes(struct asker *a, const struct local_server *s, struct write_watch *w)

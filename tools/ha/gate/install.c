@@ -2,9 +2,9 @@
  * gate uninstall` takes it out.
  *
  * Happy path of install: check that the cluster knows this particular server, and could open it if
- * it were closed. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and one
- * on the server. On MySQL, load the barrier. Write the files (systemd.h), and start the guard. The
- * server is not restarted.
+ * it were offline. Create the gate's two accounts: one on the nodes, with a token (enrol.h), and
+ * one on the server. On MySQL, load the barrier. Write the files (systemd.h), and start the guard.
+ * The server is not restarted.
  *
  * Both commands need root throughout. So they switch to the server's user only for each step that
  * touches its files (AS_OWNER, and the functions of tools/common/client/file.h).
@@ -79,7 +79,8 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     return run_ok(r);
 }
 
-/* A crashed source starts closed, and the cluster has to read its binlog before it is opened. */
+/* A crashed source starts offline, and admits clients only after the cluster has read its binlog.
+ */
 static bool install_check_cluster_account(struct run *r, struct server *session, const char *user)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);

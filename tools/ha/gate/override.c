@@ -97,10 +97,10 @@ void gate_override(struct run *r, const struct local_server *s, bool writable)
     json_u64(&r->json, "server_id", s->server_id);
     json_bool(&r->json, "running", running);
     json_bool(&r->json, "writable", writable);
-    run_done(r,
-             running
-                 ? "The server is open for %s."
-                 : "No server is running. If no majority answers, the gate starts it open for %s.\n"
-                   "After a refused rewind, the gate starts it once, closed to ordinary accounts.",
-             writable ? "writing, without protection" : "reading");
+    run_done(
+        r,
+        running ? "The server is open for %s."
+                : "No server is running. If no majority answers, the gate starts it open for %s.\n"
+                  "After a refused rewind, the gate starts it once, offline for ordinary accounts.",
+        writable ? "writing, without protection" : "reading");
 }

@@ -39,7 +39,7 @@ void start_put_options(const struct local_server *s, struct buf *lines)
 {
     buf_printf(lines, "init-file=%s/" GATE_INIT_FILE "\nread-only=ON\nevent-scheduler=OFF\n",
                s->dir);
-    buf_str(lines, s->dialect.closed_start_options);
+    buf_str(lines, s->dialect.offline_start_options);
     if (!s->dialect.preloads_barrier && s->dialect.can_be_managed) {
         buf_str(lines, "plugin-load-add=" BARRIER_PLUGIN_FILE "\n");
     }
@@ -66,17 +66,17 @@ static void start_put_access(const struct local_server *s, enum start_mode mode,
 {
     const struct server_config *c = &s->config;
     bool configured = mode == START_CONFIGURED;
-    bool closed = mode == START_CLOSED ||
-                  (configured && (server_config_is_on(c->offline_mode, false) ||
-                                  !strcmp(c->max_user_connections, "-1")));
+    bool offline = mode == START_CLOSED ||
+                   (configured && (server_config_is_on(c->offline_mode, false) ||
+                                   !strcmp(c->max_user_connections, "-1")));
     start_put_switch(sql, "read_only",
                      configured ? server_config_is_on(c->read_only, false)
                                 : mode != START_WRITABLE);
     if (s->dialect.has_offline_mode) {
-        start_put_switch(sql, "offline_mode", closed);
+        start_put_switch(sql, "offline_mode", offline);
     } else {
         buf_printf(sql, "SET GLOBAL max_user_connections = %ld;\n",
-                   closed ? -1 : (long)start_user_limit(s));
+                   offline ? -1 : (long)start_user_limit(s));
     }
 }
 

@@ -1,6 +1,6 @@
 /* start.h: how a server starts behind the gate.
  *
- * Its options are always the same: closed to ordinary accounts, read-only, no scheduled events, and
+ * Its options are always the same: offline, read-only, no scheduled events, and
  * an init file. The gate rewrites that file before each start, and it carries the decision. Both
  * are needed: MySQL's persisted variables override options, and scheduled events run before the
  * init file. No client gets in before the init file has finished. */

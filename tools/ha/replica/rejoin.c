@@ -13,7 +13,7 @@
  * that has crashed or was left behind by a source change. Such a candidate keeps its own source.
  *
  * Failure modes: a server with errant transactions is refused before anything is changed. If
- * its data differs, replication is stopped, and the server stays closed to clients. The cluster
+ * its data differs, replication is stopped, and the server stays offline. The cluster
  * stores such a refusal, shows it as a problem, and does not try again. */
 #include "tools/ha/replica/procedures.h"
 

@@ -138,7 +138,7 @@ static enum replication_state watched_look(struct watched *w)
         watched_open(w);
     }
     watched_await_move(w);
-    bool closed = read_only_is_closed(r, s);
+    bool offline = read_only_is_offline(r, s);
     if (!run_ok(r)) {
         return REPLICATION_UNREACHABLE;
     }
@@ -147,7 +147,7 @@ static enum replication_state watched_look(struct watched *w)
     return !s->channels && !w->move.repair_error[0] ? REPLICATION_NONE
            : !s->applies                            ? REPLICATION_APPLIER_STOPPED
            : !s->receives                           ? REPLICATION_RECEIVER_STOPPED
-           : closed                                 ? REPLICATION_CLOSED
+           : offline                                ? REPLICATION_CLOSED
            : s->running                             ? REPLICATION_RUNS
            : reconnects                             ? REPLICATION_RECONNECTING
                                                     : REPLICATION_DISCONNECTED;

@@ -205,7 +205,7 @@ static void preflight_judge(struct run *r, struct preflight *p, struct preflight
             continue;
         }
         /* A stopped replica would not get the failover account, and a new candidate counts as
-         * checked since its last start. A new gate must not close a server to the cluster. */
+         * checked since its last start. A new gate must not lock the cluster out of a server. */
         if (promotion.by_check[id] < needed || id == CHECK_replicates ||
             id == CHECK_non_innodb_restart ||
             (id == CHECK_administrators && p->includes_candidates) ||

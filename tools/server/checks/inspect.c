@@ -103,7 +103,7 @@ static void ask_rejoined(struct question *q)
     if (q->known.unfinished & UNFINISHED_BUILD) {
         found(q, FOUND_not_built, "");
     } else if (!q->known.status.replaced_by && q->known.status.state != STATE_REFUSED &&
-               !q->known.demotion_pending && read_only_is_closed(q->r, q->s)) {
+               !q->known.demotion_pending && read_only_is_offline(q->r, q->s)) {
         found(q, FOUND_closed, "");
     }
 }
@@ -932,7 +932,7 @@ static void put_holders(const char *table, unsigned bit, unsigned split, struct 
 }
 
 /* Appends a query for the User and Host of each account that read_only does not stop. With
- * `bypasses_offline`, it selects only those that can also log in to a closed server. */
+ * `bypasses_offline`, it selects only those that can also log in to an offline server. */
 static void put_administrators(const struct server *s, bool bypasses_offline, struct buf *sql)
 {
     enum { CONNECTION_ADMIN = 32, READ_ONLY_ADMIN = 33 };
@@ -1066,7 +1066,7 @@ static void ask_second_master(struct question *q)
 static void ask_offline(struct question *q)
 {
     const char *obstacle = q->known.demotion_pending && !q->in->urgent &&
-                                   read_only_is_closed(q->r, q->s)
+                                   read_only_is_offline(q->r, q->s)
                                ? demotion_obstacle(q->r, q->s)
                                : NULL;
     if (obstacle) {

@@ -86,7 +86,7 @@ static bool variable_must_be_equal(const char *name, const struct global_variabl
         return variable_uses_system_zone(own) && variable_uses_system_zone(source) &&
                strcmp(own->system_offsets, source->system_offsets) != 0;
     }
-    /* Only a server without offline_mode is closed with this variable. */
+    /* Only a server without offline_mode is taken offline with this variable. */
     if (!strcmp(name, "max_user_connections")) {
         return own->dialect.has_offline_mode;
     }

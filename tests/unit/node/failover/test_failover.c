@@ -302,7 +302,7 @@ static void stored_conditions_decide_whether_a_failover_is_ready(void)
     status_says("ready");
     ask("ALTER SERVER 2 CONDITION 'backup_lock' FOUND 'closed' '' '', 'lags' '3' ''", "OK");
     status_says(
-        "db2:3306: it is closed to clients (holdfast replica rejoin db2:3306); it lags by more than 3 s");
+        "db2:3306: it is offline for ordinary accounts (holdfast replica rejoin db2:3306); it lags by more than 3 s");
     ask("ALTER SERVER 3 SET address = 'db3:3306'", "OK");
     ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' 'it acknowledges'", "OK");
     sim_crash(w.db, SIM_KILL);
