@@ -117,8 +117,7 @@ struct store_sub {
     atomic_bool resting;
     bool leaving;
     struct env_msg join_msg, wake_msg, leave_msg, left_msg;
-    /* the parts of files that the subscriber's iterators have read last; see storage/iterator_run.c
-     */
+    /* the parts of files that its iterators have read last; see storage/iterator_run.c */
     struct part *parts[SUB_PARTS];
     size_t next_part;
     /* for iterators that wait for the archive; see storage/cache_file.c */

@@ -3,8 +3,7 @@
  * Happy path: if there is a tail of the newest file, it is copied into that file, from the last
  * transaction end in the checkpoint on. Each other file in fetch/ERA that the new list names is
  * renamed to binlog/ERA, and its index to index/ERA. If a file comes without an index, the old
- * index is unlinked; a new one is made when an iterator needs it. Then the text files with the
- * names
+ * index is unlinked; a new one is made when it is needed. Then the text files with the names
  * (.index) are written, then the list of files, then the checkpoint that names this list. With the
  * checkpoint the installation is complete. Old files that the new list does not name are unlinked
  * afterwards by a purge, which a restart continues.
@@ -245,8 +244,7 @@ static int tail_open(struct env *env, const char *data_dir, const struct filelis
 }
 
 /* Copies the tail into its file from the offset `at` on, and syncs the file. Iterators may be
- * reading the bytes before `at`. The file is created if it is missing, and is then repaired later.
- */
+ * reading the bytes before `at`. A missing file is created, and is repaired later. */
 static int tail_append(struct env *env, const char *binlog_dir, const struct tail *tail,
                        uint64_t at, struct errmsg *em)
 {

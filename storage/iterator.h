@@ -1,5 +1,4 @@
-/* iterator.h: reads the committed events of the binlog files in order, starting at a given
- * position.
+/* iterator.h: reads the committed events of the binlog files in order, from a given position.
  *
  * An iterator belongs to the env of its subscriber, and its file reads block that env. It returns
  * whole, checked events up to the watermark (large ones in pieces, after iterator_cut_large), and

@@ -65,9 +65,7 @@ static size_t find_other_parts(struct iterator *r, const char *patterns)
 
 size_t iterator_skip_other_tables(struct iterator *r, const char *patterns)
 {
-    /* In a new era, a MariaDB iterator has to see the GTIDs until it has passed those of the old
-     * one.
-     */
+    /* In a new era on MariaDB, the GTIDs are needed until those of the old era are passed. */
     if (!r->shown || r->at >= r->limit || txn_is_open(&r->txn) || r->landed || r->arriving ||
         r->look || r->jump.offset || r->n_unreached) {
         return 0;

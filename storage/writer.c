@@ -81,8 +81,7 @@ void writer_publish(struct writer *w)
     struct fileset_file *file = writer_newest_file(w);
     uint64_t watermark = file ? watermark_of(file->ordinal, w->boundary) : 0;
     uint64_t before = atomic_exchange(&w->store->watermark, watermark);
-    /* while there are files, the watermark never goes back: iterators may have read up to `before`
-     */
+    /* while there are files, the watermark never goes back: `before` may have been served */
     CHECK(watermark >= before || !file);
     if (watermark != before) {
         fileset_wake(w);

@@ -1,5 +1,4 @@
-/* assignments.c: chooses the database server for a relay, and counts the connections and the
- * failures.
+/* assignments.c: chooses the database server for a relay, and counts connections and failures.
  *
  * Happy path: a relay gets the best of the servers whose rows can be trusted. Replicas that are no
  * candidates come first, because a lock delays the applier, and so a failover. The source is used

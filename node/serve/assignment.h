@@ -13,9 +13,8 @@ enum { ASSIGNMENT_REASON_SIZE = 400 };
 enum assignment_verb {
     ASSIGNMENT_OPEN, /* asks for a server; the answer is ASSIGNMENT_GRANTED or ASSIGNMENT_REFUSED */
     ASSIGNMENT_LOGGED_IN, /* the server has accepted the login */
-    ASSIGNMENT_CONFIRM, /* asks a majority; the answer is ASSIGNMENT_CONFIRMED or ASSIGNMENT_REVOKED
-                         */
-    ASSIGNMENT_CLOSE    /* the connection to the server has ended; allowed without an assignment */
+    ASSIGNMENT_CONFIRM,   /* asks a majority, which confirms or revokes the assignment */
+    ASSIGNMENT_CLOSE /* the connection to the server has ended; allowed without an assignment */
 };
 
 /* Why a relay has given up its server. */

@@ -67,8 +67,7 @@ static int verify_parts(struct archive *a, struct surveyed_file *file, struct er
     return rv;
 }
 
-/* Other commands ignore a mark of expiry that is not authentic, but the operator should know about
- * it. */
+/* A mark of expiry that is not authentic is ignored, but the operator should know about it. */
 static int verify_mark(struct archive *a, struct surveyed_file *file, struct errmsg *em)
 {
     struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = file->name};

@@ -1,5 +1,4 @@
-/* backup_records.c: sends the statements with which a host records, leases and reports base
- * backups.
+/* backup_records.c: the statements with which a host records, leases and reports base backups.
  *
  * Failure mode: a renewal that reaches no leader is ignored. A new leader grants a full lease, and
  * a backup that the cluster has abandoned meanwhile is refused at the next contact. */

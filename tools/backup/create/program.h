@@ -21,8 +21,7 @@ bool program_need(struct run *r, const char *names, char path[PATH_MAX]); /* or 
  * not root gets its own user. `dir` may be NULL or missing. */
 bool program_choose_owner(struct run *r, const char *user, const char *dir, struct owner *owner);
 
-/* Warns, once, if downloaders of an archive and programs cannot be fully confined on this machine.
- */
+/* Warns, once, if downloaders and programs cannot be fully confined on this machine. */
 void program_warn_if_unconfined(void);
 
 struct program_options {

@@ -22,8 +22,7 @@ void transfer_limit(struct transfer *t, uint64_t rate); /* stream bytes per seco
 bool transfer_poll(struct run *r, struct transfer *t, int ms);
 uint64_t transfer_bytes(const struct transfer *t);              /* of the stream, so far */
 struct backup_stream transfer_result(const struct transfer *t); /* after a successful end */
-/* Did it fail because the backup is damaged, rather than because of the storage or the downloader?
- */
+/* Did it fail because the backup is damaged, and not because of the storage or the downloader? */
 bool transfer_found_damage(const struct transfer *t);
 
 void transfer_free(struct transfer **t); /* kills it if necessary; *t may be NULL */

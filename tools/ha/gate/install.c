@@ -79,8 +79,7 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     return run_ok(r);
 }
 
-/* A crashed source starts offline, and admits clients only after the cluster has read its binlog.
- */
+/* A crashed source starts offline, and stays so until the cluster has read its binlog. */
 static bool install_check_cluster_account(struct run *r, struct server *session, const char *user)
 {
     LOCAL_BUF(remedy, RUN_TEXT_MAX);
