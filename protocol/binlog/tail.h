@@ -20,7 +20,8 @@ enum { TAIL_FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* of the byte with a file's
 struct tail {
     /* True: the tail has a transaction that the cluster does not hold. The cut is before the first
      * such transaction, at `file` and `offset`. The cluster may hold earlier transactions of the
-     * tail, because the new source may have replicated them from the old one. */
+     * tail, because the new source may have replicated them from the old one. Those must stay:
+     * a replica ignores events with its own server_id, so it could never get them back. */
     bool found;
     size_t file; /* the file to cut; 0 is the first file that was given to tail_read_file */
     uint64_t offset;
