@@ -1,4 +1,6 @@
 """The variables that describe the binlog have the source's values on every node, and readers can believe them."""
+import os
+import socket
 import struct
 import zlib
 
@@ -123,3 +125,18 @@ def test_a_replica_reads_on_from_a_file_with_checksums_while_the_source_writes_n
                     f"SET GLOBAL gtid_slave_pos = '{before}'; START REPLICA")
         replica.catch_up(source)
     assert replica.content() == source.content()
+
+
+def test_a_reader_does_not_take_the_death_of_its_node_for_the_end_of_the_binlog(cluster, source):
+    """After an ordinary end of the stream, Debezium may resume behind a transaction of which it has only a part."""
+    node = cluster.followers()[0]
+    node.wait_files_equal(source)
+    with Session(host=node.host, port=node.port, user="repl", password=PASSWORD, timeout=20) as session:
+        session.sql("SET @master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
+        session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", 4, 0, 77))
+        session.connection._read_packet()
+        node.kill()
+        with socket.socket(fileno=os.dup(session.connection._sock.fileno())) as plain, pytest.raises(ConnectionResetError):
+            plain.settimeout(20)
+            while plain.recv(65536):
+                pass

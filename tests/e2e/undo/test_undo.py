@@ -575,6 +575,17 @@ def test_conflict_no_parent(shop):
 # ---- a key is not a row
 
 @flavours(full=MARIADB, soak=BOTH)
+def test_a_child_is_not_given_to_the_parent_that_has_taken_the_key_of_its_own(shop):
+    shop.add_items()
+    mistake = shop.commit("BEGIN; DELETE FROM items; UPDATE orders SET id = 9 WHERE id = 1; "
+                          "UPDATE orders SET id = 1 WHERE id = 2; UPDATE orders SET id = 2 WHERE id = 9; "
+                          "UPDATE orders SET a = 7 WHERE id < 3; COMMIT")
+    shop.commit("UPDATE orders SET a = 8 WHERE id < 3")
+    assert shop.undo(mistake, "--skip-conflicts", *APPLY)["conflict_count"] == 3
+    assert shop.sql("SELECT * FROM items") == []
+
+
+@flavours(full=MARIADB, soak=BOTH)
 def test_a_new_row_with_the_same_key_does_not_get_the_old_values(shop):
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     deletion = shop.commit("DELETE FROM orders WHERE id = 1")
