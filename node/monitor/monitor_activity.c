@@ -61,17 +61,17 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     const struct monitor_load *l = &m->load;
     uint64_t now = env_now(m->loop);
     bool streams = link->phase == SOURCE_STREAMING;
-    bool is_unheard = streams ? now - link->heard_at >= SILENT_S * ENV_S
-                              : link->error[0] && (link->error_code == CANNOT_CONNECT ||
-                                                   link->error_code == CONNECTION_LOST);
-    a->is_silent = is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
+    a->is_unheard = streams ? now - link->heard_at >= SILENT_S * ENV_S
+                            : link->error[0] && (link->error_code == CANNOT_CONNECT ||
+                                                 link->error_code == CONNECTION_LOST);
+    a->is_silent = a->is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
     a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
     a->quiet_s = l->committed_at ? (l->sampled_at - l->committed_at) / ENV_S : UINT64_MAX;
     /* Before the first commit, all samples may include the same blocked writers. */
     a->running = l->running - (l->committed_at || l->fewest_running < IDLE_THREADS
                                    ? l->fewest_running
                                    : IDLE_THREADS);
-    a->answer_s = streams && !is_unheard && l->asked_at ? (now - l->asked_at) / ENV_S : 0;
+    a->answer_s = streams && !a->is_unheard && l->asked_at ? (now - l->asked_at) / ENV_S : 0;
     a->is_read_only = streams && l->is_read_only;
     if (a->is_sampled) {
         a->is_full = l->has_refused || (l->max_connections && l->connected >= l->max_connections);

@@ -241,6 +241,7 @@ struct writes_verdict writes_judge(const struct writes_history *h, const struct 
     if (f->source.is_read_only && f->waives_read_only) {
         return verdict_of(WRITES_UNKNOWN, WRITES_waived, 0);
     }
-    return h->confirmed ? verdict_of(WRITES_YES, WRITES_none, 0)
+    bool is_confirmed = h->confirmed && !f->source.is_unheard;
+    return is_confirmed ? verdict_of(WRITES_YES, WRITES_none, 0)
                         : verdict_of(WRITES_UNKNOWN, WRITES_unobserved, 0);
 }

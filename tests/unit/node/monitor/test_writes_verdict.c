@@ -80,6 +80,14 @@ static void each_cause_is_named_in_time_and_ends(void)
     }
 }
 
+static void yes_ends_with_the_link(void)
+{
+    struct story s = healthy();
+    s.facts.source = (struct source_activity){.is_unheard = true};
+    s.verdict = writes_judge(&s.history, &s.facts);
+    SAYS(s, "unknown", "unobserved");
+}
+
 static void short_pauses_are_not_reported(void)
 {
     struct story s = healthy();
@@ -304,7 +312,7 @@ static void the_busiest_account_is_found_among_50000_sessions(void)
 }
 
 UNIT_MAIN("writes", UNIT_TEST(each_cause_is_named_in_time_and_ends),
-          UNIT_TEST(short_pauses_are_not_reported),
+          UNIT_TEST(yes_ends_with_the_link), UNIT_TEST(short_pauses_are_not_reported),
           UNIT_TEST(what_stops_only_some_statements_is_no_outage),
           UNIT_TEST(a_disk_with_slow_syncs_does_not_flap),
           UNIT_TEST(waiters_that_come_and_go_do_not_flap),
