@@ -47,11 +47,10 @@ jobs:
             run: |
               tools/dev/deps install release
               apt-get install -y --no-install-recommends qemu-system-x86
-              mkdir /tmp/previous
-              git archive "$(sed '/^#/d' tests/previous-release)" | tar -C /tmp/previous -x
-              /tmp/previous/packaging/release /tmp/previous/release amd64
+              git worktree add --detach /tmp/previous-source "$(sed '/^#/d' tests/previous-release)"
+              /tmp/previous-source/packaging/release /tmp/previous amd64
               packaging/release /tmp/release
-              export HOLDFAST_RELEASE=/tmp/release HOLDFAST_PREVIOUS=/tmp/previous/release
+              export HOLDFAST_RELEASE=/tmp/release HOLDFAST_PREVIOUS=/tmp/previous
               tools/check --full servers/release
               tools/check --soak servers/release
               tests/package /tmp/release/*_amd64.deb
