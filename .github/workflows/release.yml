@@ -1,0 +1,149 @@
+# Builds, tests, signs and publishes the release that a tag names.
+#
+# This workflow has not run yet. Only actionlint has checked it, so watch its first run.
+#
+# The repository variable REGISTRY must hold the host name of the repository's own container registry, which
+# accepts the workflow's token. Signatures are keyless: Sigstore certifies this file's address and the tag.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions: {}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    permissions:
+      contents: read
+    container:
+      image: debian:12
+      # The tests create namespaces and boot systemd, and leave orphans for init to reap.
+      options: --init --privileged
+    steps:
+      - name: Check that the registry is known
+        if: vars.REGISTRY == ''
+        run: |
+          echo "::error::set the repository variable REGISTRY to the host name of the container registry"
+          exit 1
+      - name: Install Git, so that the checkout is a repository
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git
+          git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Check that the tag is the version
+        run: |
+          version=$(./configure --version | cut -d ' ' -f 2)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::the tag is $GITHUB_REF_NAME, but configure has the version $version"
+            exit 1
+          fi
+      # The upgrade comes first, so that no later installation changes a tool between the build and the rebuild.
+      - run: |
+          DEBIAN_FRONTEND=noninteractive apt-get upgrade -y
+          tools/dev/deps install build tests servers e2e release
+      - run: packaging/release /tmp/release
+      # The files are stored before the tests install programs from PyPI, which could otherwise change them.
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: |
+            /tmp/release/SHA256SUMS
+            /tmp/release/*.*
+          if-no-files-found: error
+      - name: Build the previous release, for the test of an upgrade
+        run: |
+          git worktree add --detach /tmp/previous-source "$(sed '/^#/d' tests/previous-release)"
+          /tmp/previous-source/packaging/release /tmp/previous amd64
+      - name: Test the release
+        env:
+          HOLDFAST_RELEASE: /tmp/release
+          HOLDFAST_PREVIOUS: /tmp/previous
+        run: |
+          tools/check --soak servers/release/test_rebuild.py
+          tools/check --full servers/release
+
+  sign:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - name: Sign the checksums, and verify them as a user would
+        run: |
+          sha256sum --check SHA256SUMS
+          cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
+          cosign verify-blob --bundle SHA256SUMS.sigstore.json \
+            --certificate-identity "$GITHUB_SERVER_URL/$GITHUB_WORKFLOW_REF" \
+            --certificate-oidc-issuer https://token.actions.githubusercontent.com SHA256SUMS
+      - uses: actions/upload-artifact@v4
+        with:
+          name: signature
+          path: SHA256SUMS.sigstore.json
+          if-no-files-found: error
+
+  # The image is for amd64 only. It has its own build, with Debian 13's libraries, which the SBOMs do not describe.
+  image:
+    needs: sign
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    permissions:
+      id-token: write
+      packages: write
+    env:
+      REGISTRY: ${{ vars.REGISTRY }}
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - name: Build the image from the source tarball, and check that its programs start
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=$REGISTRY/${GITHUB_REPOSITORY,,}:$version
+          echo "IMAGE=$image" >>"$GITHUB_ENV"
+          tar -xf "holdfast-$version.tar.gz"
+          cd "holdfast-$version"
+          docker build -f packaging/container/Containerfile -t "$image" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+          docker run --rm "$image" sh -ec 'holdfastd --version; holdfast --version; holdfast-watch --version'
+      - name: Push the image, and sign its digest
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<<"$TOKEN"
+          docker push "$IMAGE"
+          cosign sign --yes "$(docker inspect --format '{{index .RepoDigests 0}}' "$IMAGE")"
+
+  publish:
+    needs: [sign, image]
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          merge-multiple: true
+      - name: Publish the files
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Holdfast ${GITHUB_REF_NAME#v}" \
+            --notes "The changes are in $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md" ./*
