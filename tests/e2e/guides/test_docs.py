@@ -23,6 +23,7 @@ NOT_TAKEN = {
     ("tools/quickstart", "tools/check"): "they install packages; tests/fresh-root runs README's two in a fresh Debian",
     ("dnf install",): "no RHEL is at hand; release/test_packages.py installs the file with rpm",
     ("mkdir b", "../configure", "make "): "they build what the tests run; release/test_source.py runs their equivalents",
+    ("cosign ",): "no release has been signed yet; the page says so",
     ("podman ",): "they need a registry; the page says that the Containerfile is untested",
     ("pytest-3 ", "make bench"): "they are tests",
     ("mysql --defaults-file=/etc/holdfast/proxysql-admin.cnf",): "Debian has no ProxySQL; the page says that it is untested",
