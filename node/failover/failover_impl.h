@@ -58,6 +58,9 @@ struct watchdog {
 
 struct reach {
     uint64_t reached; /* see struct cluster_watch */
+    /* The candidates that a failover would try. If the last check found none fit, these are all
+     * that answer: no check runs while the source stalls, and the failover inspects them anew. */
+    uint64_t tried;
     struct blind_voter {
         uint64_t id, missed, since;
     } blind[CLUSTER_MEMBERS_MAX];

@@ -36,18 +36,22 @@ static bool next_candidate(const struct failover *f, struct candidate_walk *c)
 }
 
 /* The stored check `reachable` may come from another leader, so it does not count here. */
-static uint64_t reach_measure(const struct failover *f)
+static void reach_measure(struct failover *f)
 {
-    uint64_t reached = 0;
+    uint64_t answering = 0, fit = 0;
     for (struct candidate_walk c = {0}; failover_is_automatic(f) && next_candidate(f, &c);) {
         enum replication_state seen = roster_sighting(f->control, c.server->server_id)->state;
-        if (seen != REPLICATION_UNKNOWN && seen != REPLICATION_UNREACHABLE &&
-            servers_fitness_despite(failover_state(f), c.server->server_id, CHECK_reachable) >=
-                promotion_needs(SOURCE_CHANGE_AUTO)) {
-            reached |= c.bit;
+        if (seen == REPLICATION_UNKNOWN || seen == REPLICATION_UNREACHABLE) {
+            continue;
+        }
+        answering |= c.bit;
+        if (servers_fitness_despite(failover_state(f), c.server->server_id, CHECK_reachable) >=
+            promotion_needs(SOURCE_CHANGE_AUTO)) {
+            fit |= c.bit;
         }
     }
-    return reached;
+    f->reach.reached = fit;
+    f->reach.tried = fit ? fit : answering;
 }
 
 static struct blind_voter reach_find_blind(const struct reach *r, uint64_t id)
@@ -99,7 +103,7 @@ bool reach_is_blind(const struct failover *f)
 
 void reach_tend(struct failover *f, const struct voters *voters)
 {
-    f->reach.reached = reach_measure(f);
+    reach_measure(f);
     reach_note_blind(f, voters);
 }
 
@@ -117,7 +121,7 @@ bool reach_has_healthy_candidate(const struct failover *f)
 {
     for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
         struct guard_report guard = monitor_get_barrier(f->monitor, c.server->server_id).guard;
-        if (f->reach.reached & c.bit && guard.is_known && guard.health == VOLUME_HEALTHY) {
+        if (f->reach.tried & c.bit && guard.is_known && guard.health == VOLUME_HEALTHY) {
             return true;
         }
     }

@@ -197,7 +197,7 @@ static void observe_prospects(const struct failover *f, struct observation *o)
     o->flap_factor = silence_flap_factor(f);
     o->is_spent = watchdog_is_spent(f);
     o->replaced_weak_source = failover_count_recent(f, WEAK_VOLUME);
-    o->has_candidate = f->reach.reached != 0;
+    o->has_candidate = f->reach.tried != 0;
     o->has_healthy_candidate = reach_has_healthy_candidate(f);
     o->is_blind = reach_is_blind(f);
 }
@@ -234,7 +234,7 @@ static void observe_successors(const struct failover *f, const struct voters *vo
         }
         /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
          */
-        if (m->watch.reached && (aside_ms >= o->quiet_ms || !o->has_candidate)) {
+        if (m->watch.reached && (aside_ms >= o->quiet_ms || !f->reach.reached)) {
             o->reaches_candidate = m->id;
             o->reaches_both = m->speed.commit_us && !m->watch.aside_ms ? m->id : o->reaches_both;
         }

@@ -317,6 +317,7 @@ static void fault_strike(struct service_fault *f)
     case FAULT_LARGE_TRANSFER:
         s->mysqld->next_bytes = f->duration / ENV_S * TRANSFER_BYTES_PER_S;
         break;
+    case FAULT_CANDIDATE_UNFIT: mysqld_set(s->mysqld, "binlog_format", "MIXED", false); break;
     case FAULT_CANDIDATE_SUSPECT: mark_suspect(f->victim, true); break;
     case FAULT_NODE_DIES: sim_crash(service.nodes[f->victim].host, SIM_KILL); break;
     case FAULT_NODE_DISK:
@@ -352,6 +353,8 @@ static void fault_end(void *arg)
         sim_hang_disk(service.nodes[f->victim].host, 0);
     } else if (f->kind == FAULT_FLOOD) {
         sim_crash(service.stranger, SIM_KILL);
+    } else if (f->kind == FAULT_CANDIDATE_UNFIT) {
+        mysqld_set(service.servers[f->victim].mysqld, "binlog_format", "ROW", false);
     } else if (f->kind == FAULT_CANDIDATE_SUSPECT) {
         clear_suspect(f);
     } else if (f->job) {

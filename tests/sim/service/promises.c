@@ -395,7 +395,8 @@ static bool has_candidate(int source)
         bool is_better = !volume_is_weak(source) || !server(source)->env ||
                          (!has_replaced_weak_source && guard_is_heard(i) &&
                           !server(i)->ails.volume);
-        if (i != source && !server(i)->ails.applies_long && is_better) {
+        if (i != source && !server(i)->ails.applies_long &&
+            !faults_are_active(FAULT_CANDIDATE_UNFIT, i) && is_better) {
             return true;
         }
     }

@@ -84,6 +84,7 @@ enum fault_target {
     X(CANDIDATE_BUSY, HITS_CANDIDATE, false) /* its applier works on one long transaction */ \
     X(CANDIDATE_RESTARTS, HITS_CANDIDATE, false) \
     X(CANDIDATE_NO_GUARD, HITS_CANDIDATE, false) \
+    X(CANDIDATE_UNFIT, HITS_CANDIDATE, true) /* a setting fails a check */ \
     X(CANDIDATE_SUSPECT, HITS_CANDIDATE, true) /* until a comparison clears it */ \
     X(NODE_DIES, HITS_NODE, false) \
     X(NODE_SILENT, HITS_NODE, false) \
