@@ -34,16 +34,21 @@ void monitor_note_counters(struct monitor *m, const struct result *r)
                                  number_named(r, "Binlog_stmt_cache_use");
     l->is_node = strstr(client_server(m->client)->version, "-holdfast") != NULL;
     uint64_t refusals = number_named(r, "Connection_errors_max_connections");
+    uint64_t writes = number_named(r, "Com_insert") + number_named(r, "Com_update") +
+                      number_named(r, "Com_delete");
+    l->new_commits = l->sampled_at && commits > l->commits ? commits - l->commits : 0;
+    l->new_writes = l->sampled_at && writes > l->writes ? writes - l->writes : 0;
     l->running = number_named(r, "Threads_running");
     l->connected = number_named(r, "Threads_connected");
     l->has_refused = l->sampled_at && refusals > l->refusals;
     if (!l->sampled_at || l->running < l->fewest_running) {
         l->fewest_running = l->running;
     }
-    if (l->sampled_at && commits > l->commits) {
+    if (l->new_commits) {
         l->committed_at = env_now(m->loop);
     }
     l->commits = commits;
+    l->writes = writes;
     l->refusals = refusals;
     l->sampled_at = env_now(m->loop);
 }
@@ -67,6 +72,8 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     a->is_silent = a->is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
     a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
     a->quiet_s = l->committed_at ? (l->sampled_at - l->committed_at) / ENV_S : UINT64_MAX;
+    a->new_commits = a->is_sampled ? l->new_commits : 0;
+    a->new_writes = a->is_sampled ? l->new_writes : 0;
     /* Before the first commit, all samples may include the same blocked writers. */
     a->running = l->running - (l->committed_at || l->fewest_running < IDLE_THREADS
                                    ? l->fewest_running

@@ -74,7 +74,8 @@ struct monitor_load {
     uint64_t asked_at; /* of the first query for the counters that has had no answer */
     uint64_t sampled_at, committed_at;
     uint64_t abandoned_at; /* when a LOCK_BINLOG was last given up */
-    uint64_t commits, refusals, running, fewest_running, connected, max_connections;
+    uint64_t commits, writes, refusals, running, fewest_running, connected, max_connections;
+    uint64_t new_commits, new_writes; /* since the sample before */
     bool has_refused; /* a login since the sample before, because of max_connections */
     bool is_read_only, is_node;
     uint64_t link_transactions, link_read; /* at the last tick */

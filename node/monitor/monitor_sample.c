@@ -21,7 +21,7 @@
 
 /* clang-format off */
 #define LOAD_COUNTERS \
-    " OR Variable_name IN ('Threads_running', 'Threads_connected', 'Connection_errors_max_connections', 'Binlog_commits', 'Binlog_cache_use', 'Binlog_stmt_cache_use')"
+    " OR Variable_name IN ('Threads_running', 'Threads_connected', 'Connection_errors_max_connections', 'Binlog_commits', 'Binlog_cache_use', 'Binlog_stmt_cache_use', 'Com_insert', 'Com_update', 'Com_delete')"
 /* clang-format on */
 
 enum {

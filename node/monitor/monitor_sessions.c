@@ -67,10 +67,9 @@ struct sessions_report monitor_get_sessions(const struct monitor *m)
         return report;
     }
     if (s->was_unproved && s->seen_at > m->probe.proved_at && now - s->seen_at < VALID_S * ENV_S) {
-        report = (struct sessions_report){
-            .is_known = true,
-            .awaits_ack = s->seen.awaits_ack,
-            .probe_commit_s = s->seen.reads_binlog ? 0 : s->seen.probe_commit_s};
+        report = (struct sessions_report){.is_known = true,
+                                          .awaits_ack = s->seen.awaits_ack,
+                                          .probe_commit_s = s->seen.probe_commit_s};
     }
     if (s->client && client_heard_at(s->client) && s->waits_since) {
         report.unanswered_s = (now - s->waits_since) / ENV_S;
@@ -106,11 +105,12 @@ static void sessions_answered(void *owner, int status, const struct result *r)
     struct monitor *m = owner;
     struct monitor_sessions *s = &m->sessions;
     uint64_t now = env_now(m->loop), locked_since = m->lock.locked_since;
-    struct process_context context = {.elapsed_s = (now - s->seen_at + ENV_S / 2) / ENV_S,
-                                      .locked_s = locked_since ? 1 + (now - locked_since) / ENV_S
-                                                               : 0,
-                                      .holder_id = s->holder_id,
-                                      .is_full = m->activity.is_full};
+    struct process_context context = {
+        .elapsed_s = (now - s->seen_at + ENV_S / 2) / ENV_S,
+        .locked_s = locked_since ? 1 + (now - locked_since) / ENV_S : 0,
+        .holder_id = s->holder_id,
+        .is_full = m->activity.is_full,
+        .names_commit_stage = client_dialect(s->client).names_commit_stage};
     s->waits_since = s->holder_id = 0;
     if (status || !process_list_summarize(&s->seen, r, &context)) {
         return;

@@ -21,6 +21,7 @@ enum activity {
     IS_INTERNAL, /* a dump, or a thread of the server */
     IS_OTHER,    /* it sleeps, or runs a statement */
     IS_COMMITTING,
+    ENDS_QUERY,        /* it commits or rolls back, depending on the server */
     TAKES_GLOBAL_LOCK, /* it already keeps writes out, but waits for older statements */
     AWAITS_GLOBAL_LOCK,
     AWAITS_TABLE_LOCK
@@ -42,12 +43,16 @@ static bool begins_with(const char *text, const char *start)
     return !strncasecmp(text, start, strlen(start));
 }
 
-/* DDL does not count, because backups hold it up on purpose. */
-static bool statement_writes(const char *sql)
+static const char *skip_comment(const char *sql)
 {
     const char *comment_end = begins_with(sql, "/*") ? strstr(sql, "*/") : NULL;
     sql = comment_end ? comment_end + 2 : sql;
-    sql += strspn(sql, " \t\r\n");
+    return sql + strspn(sql, " \t\r\n");
+}
+
+/* DDL does not count, because backups hold it up on purpose. */
+static bool statement_writes(const char *sql)
+{
     return begins_with(sql, "INSERT") || begins_with(sql, "UPDATE") || begins_with(sql, "DELETE") ||
            begins_with(sql, "REPLACE") || begins_with(sql, "COMMIT");
 }
@@ -62,7 +67,7 @@ static enum activity session_activity(const struct result *list, size_t row)
         !strcmp(cell(list, row, USER), "system user")) {
         return IS_INTERNAL;
     }
-    const char *state = cell(list, row, STATE), *sql = cell(list, row, STATEMENT);
+    const char *state = cell(list, row, STATE), *sql = skip_comment(cell(list, row, STATEMENT));
     if (begins_with(state, "Waiting for") && begins_with(sql, "FLUSH") &&
         strcasestr(sql, "READ LOCK")) {
         return TAKES_GLOBAL_LOCK;
@@ -75,9 +80,12 @@ static enum activity session_activity(const struct result *list, size_t row)
         (strstr(state, "table level lock") && cell_number(list, row, SECONDS) > 1)) {
         return AWAITS_TABLE_LOCK;
     }
-    bool commits = strcasestr(state, "commit") || !strcasecmp(state, "query end") ||
-                   strcasestr(state, "semi-sync ACK") || !strcasecmp(sql, "COMMIT");
-    return commits && !strcasestr(state, "alter") ? IS_COMMITTING : IS_OTHER;
+    bool commits = strcasestr(state, "commit") || strcasestr(state, "semi-sync ACK") ||
+                   !strcasecmp(sql, "COMMIT");
+    if (commits && !strcasestr(state, "alter")) {
+        return IS_COMMITTING;
+    }
+    return strcasecmp(state, "query end") ? IS_OTHER : ENDS_QUERY;
 }
 
 static struct blocker session_as_blocker(const struct result *list, size_t row, bool is_guess)
@@ -144,6 +152,7 @@ static void note_committer(struct process_summary *summary, const struct process
     uint64_t commit_s = (before->commit_s ? before->commit_s : 1) + elapsed_s;
     bool is_same = cell_number(list, row, ID) == before->committer.id && seconds > 1 &&
                    seconds >= before->statement_s;
+    summary->committers++;
     summary->old_committers += seconds > 1;
     summary->awaits_ack |= seconds && strcasestr(cell(list, row, STATE), "semi-sync ACK");
     if (is_same || (!summary->commit_s && seconds >= summary->statement_s)) {
@@ -160,24 +169,28 @@ bool process_list_summarize(struct process_summary *summary, const struct result
         return false;
     }
     const struct process_summary before = *summary;
-    uint64_t lock_s = context->locked_s;
+    uint64_t lock_s = context->locked_s, binlog_read_s = 0;
     *summary = (struct process_summary){0};
     for (size_t row = 0; row < list->nrows; row++) {
         enum activity activity = session_activity(list, row);
         summary->sees_others = summary->sees_others ||
                                strcmp(cell(list, row, USER), cell(list, 0, USER)) != 0;
-        const char *sql = cell(list, row, STATEMENT);
-        summary->reads_binlog |= !fnmatch("SHOW*BINLOG*EVENTS*", sql, FNM_CASEFOLD);
-        if (activity == IS_INTERNAL || activity == IS_OTHER) {
+        const char *sql = skip_comment(cell(list, row, STATEMENT));
+        if (activity == IS_INTERNAL || (activity == IS_OTHER && !sql[0])) {
             continue;
         }
         uint64_t seconds = cell_number(list, row, SECONDS);
+        if (!fnmatch("SHOW*BINLOG*EVENTS*", sql, FNM_CASEFOLD) && seconds > binlog_read_s) {
+            binlog_read_s = seconds;
+        }
         if (begins_with(cell(list, row, USER), PROBE_ACCOUNT) && !strcasecmp(sql, "COMMIT") &&
             seconds > summary->probe_commit_s) {
             summary->probe_commit_s = seconds;
         }
-        if (activity == IS_COMMITTING) {
+        if (activity == IS_COMMITTING || (activity == ENDS_QUERY && !context->names_commit_stage)) {
             note_committer(summary, &before, list, row, context->elapsed_s);
+        } else if (activity == IS_OTHER || activity == ENDS_QUERY) {
+            summary->old_writers += seconds > 1 && statement_writes(sql);
         } else if (activity == AWAITS_TABLE_LOCK) {
             summary->table_waiters += statement_writes(sql);
         } else if (activity == TAKES_GLOBAL_LOCK || statement_writes(sql)) {
@@ -185,6 +198,10 @@ bool process_list_summarize(struct process_summary *summary, const struct result
             lock_s = seconds > lock_s ? seconds : lock_s;
         }
     }
+    /* On MariaDB, SHOW BINLOG EVENTS locks out commits, without a timeout. But one that is younger
+     * than the probe is itself waiting for whatever holds up the probe. */
+    summary->probe_commit_s = binlog_read_s >= summary->probe_commit_s ? 0
+                                                                       : summary->probe_commit_s;
     if (context->locked_s || summary->global_waiters) {
         summary->holder = find_lock_holder(list, context->holder_id, before.holder.id, lock_s);
     }

@@ -19,15 +19,17 @@ struct blocker {
 struct process_context {
     uint64_t elapsed_s; /* since the previous list */
     uint64_t locked_s; /* for how long commits are known to have been locked out; 0: they are not */
-    uint64_t holder_id; /* the session that has the global lock, if the server has named it */
-    bool is_full;       /* the source has reached max_connections */
+    uint64_t holder_id;      /* the session that has the global lock, if the server has named it */
+    bool is_full;            /* the source has reached max_connections */
+    bool names_commit_stage; /* see struct dialect */
 };
 
 struct process_summary {
-    bool sees_others;        /* the list has the sessions of several accounts */
-    bool awaits_ack;         /* a session has waited for a semi-sync ACK for a second */
-    uint64_t probe_commit_s; /* the age of a probe's COMMIT; 0: there is none */
-    bool reads_binlog; /* on MariaDB, SHOW BINLOG EVENTS locks out commits, without a timeout */
+    bool sees_others; /* the list has the sessions of several accounts */
+    bool awaits_ack;  /* a session has waited for a semi-sync ACK for a second */
+    uint64_t
+        probe_commit_s; /* the age of a probe's COMMIT; 0: there is none, or a session blocks it */
+    size_t old_writers; /* statements that change rows, and are older than a second */
 
     size_t global_waiters, table_waiters; /* writes that wait for such a lock */
     struct blocker holder;                /* of the global lock */
@@ -37,6 +39,7 @@ struct process_summary {
     struct blocker committer;
     uint64_t statement_s, commit_s; /* commit_s is 0 when the session is first seen */
     size_t old_committers;          /* sessions that commit, and are older than a second */
+    size_t committers;              /* all sessions that commit */
 
     struct blocker busiest; /* the account with most sessions; only if the source is full */
     size_t busiest_sessions;

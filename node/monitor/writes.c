@@ -2,7 +2,7 @@
  *
  * That the source counts commits does not prove that they return: MySQL continues to log new
  * transactions while earlier ones wait in a later stage. So the count never outweighs a wait that
- * was measured. */
+ * was measured, but only one that is inferred from the list of sessions. */
 #include "node/monitor/writes.h"
 
 #include "protocol/base/check.h"
@@ -84,6 +84,9 @@ static uint64_t longest_commit_s(const struct source_activity *a)
     /* A single session may be rolling back, which holds up no other one. */
     bool has_committed_since = !a->quiet_s || a->quiet_s < a->sessions.commit_s / 2;
     bool holds_up_others = a->sessions.old_committers > 1 || (!a->probes && !has_committed_since);
+    /* A procedure that commits in a loop looks like one long commit. But while commits really wait,
+     * each new one that is counted joins them. */
+    holds_up_others &= a->new_commits <= 2 * a->sessions.committers;
     uint64_t seconds = longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0);
     return longer(longer(seconds, a->ack_s), longer(a->redo_s, a->binlog_s));
 }
@@ -149,8 +152,9 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
         h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){0}; /* short locks are common */
     }
-    note_symptom(h, SYMPTOM_HIDDEN,
-                 is_blind && is_quiet && !is_locked && a->running >= HIDDEN_STATEMENTS, NULL);
+    bool tries_to_write = a->new_writes || a->sessions.old_writers ||
+                          (is_blind && a->running >= HIDDEN_STATEMENTS);
+    note_symptom(h, SYMPTOM_HIDDEN, is_quiet && !is_locked && tries_to_write, NULL);
     note_slowness(h, a, f->outage_s != 0);
 
     bool has_symptom = false;

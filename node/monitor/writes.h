@@ -24,7 +24,7 @@
     C(changing, "the source or the leader is changing") \
     C(waived, "the source is read-only, and that check is waived") \
     C(unobserved, "the leader has no recent measurement") \
-    C(hidden, "statements run, none commits, and the cluster's account cannot see why") \
+    C(hidden, "statements run, but none commits") \
     /* for WRITES_DOWN */ \
     C(no_leader, "commits wait, unless other nodes have a leader") \
     C(outage, "") \
@@ -56,10 +56,12 @@ struct source_activity {
     bool is_unheard; /* the link is lost or gets nothing, possibly only for a moment */
     bool is_sampled; /* the counters below are recent */
     bool is_read_only;
-    bool is_full;           /* it has reached max_connections */
-    bool is_locked;         /* the lock test has timed out */
-    bool is_unlocked;       /* the lock test has passed recently */
-    uint64_t quiet_s;       /* since the source counted a commit; UINT64_MAX: it has not yet */
+    bool is_full;     /* it has reached max_connections */
+    bool is_locked;   /* the lock test has timed out */
+    bool is_unlocked; /* the lock test has passed recently */
+    uint64_t quiet_s; /* since the source counted a commit; UINT64_MAX: it has not yet */
+    uint64_t new_commits,
+        new_writes;         /* commits, and statements that change rows, in the last second */
     uint64_t running;       /* statements, beyond the fewest that were ever seen running */
     bool probes;            /* a probe commits every few seconds */
     bool has_slow_probe;    /* the last one took a second or more */

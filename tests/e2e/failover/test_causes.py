@@ -186,7 +186,7 @@ def test_a_stalled_reader_of_the_binlog_causes_no_failover(world):
     source.sql("SET binlog_format = STATEMENT;" + f"DELETE FROM hf_load.commits WHERE filler = '{'x' * 100_000}';" * 100)
     under_load(topology)
     with source.connect() as reader:
-        query = f"\x03SHOW BINLOG EVENTS IN '{source.position()[0]}'".encode()
+        query = f"\x03/* as a GUI sends it */ SHOW BINLOG EVENTS IN '{source.position()[0]}'".encode()
         reader.connection._sock.sendall(len(query).to_bytes(4, "little") + query)
         wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down")
         holds_for(lambda: not topology.change_number(), 15)

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, limit, now,
-                     wait_for, wait_until)
+from harness import (ALL, BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, Volumes, flavours, holds_for, limit,
+                     now, wait_for, wait_until)
 from harness.probe import wait_proofs
 
 pytestmark = pytest.mark.background
@@ -321,3 +321,27 @@ def test_the_sessions_of_the_nodes_have_a_short_wait_timeout(world):
         "SELECT PROCESSLIST_ID FROM performance_schema.variables_by_thread "
         "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
         "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'")) == 0, 10)
+
+
+# ---- what looks like another state
+
+@flavours(full=BOTH)
+def test_writes_that_fail_on_a_full_volume_are_no_yes(world):
+    Volumes(world, separate=["data", "redo"], size=512 << 20)
+    site = Site(world, "protected")
+    site.source.sql("CREATE TABLE hf_load.wide (id SERIAL, text TEXT)")
+    site.source.volumes.fill("data")
+    site.insist("INSERT INTO hf_load.wide (text) VALUES (REPEAT('x', 60000))")
+    site.expect("unknown", "hidden")
+    site.source.volumes.heal()
+    site.expect_yes()
+
+
+@flavours(full=MARIADB)
+def test_procedures_that_commit_in_a_loop_are_no_outage(world):
+    site = Site(world, "managed")
+    site.source.sql("CREATE TABLE hf_load.batch (id SERIAL); "
+                    "CREATE PROCEDURE hf_load.fill() LOOP INSERT INTO hf_load.batch VALUES (); END LOOP")
+    for _ in range(2):
+        world.background(site.source.sql, "CALL hf_load.fill()")
+    holds_for(lambda: site.writes()["state"] == "yes", 15)

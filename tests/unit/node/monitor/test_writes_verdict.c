@@ -2,6 +2,7 @@
 #include "node/monitor/writes.h"
 
 #include "protocol/base/check.h"
+#include "protocol/binlog/probe.h"
 #include "protocol/wire/wire.h"
 #include "tests/peer.h"
 #include "tests/unit/unit.h"
@@ -68,6 +69,12 @@ static void each_cause_is_named_in_time_and_ends(void)
         {QUIET(.ack_s = 7), "down", "cluster"},
         {QUIET(.ack_s = 3, .sends_large = true), "slow", "large_transaction"},
         {QUIET(.sessions = {.commit_s = 2, .statement_s = 60}), "slow", "large_transaction"},
+        {COMMITS(.new_commits = 2,
+                 .sessions = {.commit_s = 7, .old_committers = 2, .committers = 4}),
+         "down", "unexplained"},
+        {QUIET(.new_writes = 1, .is_unlocked = true), "unknown", "hidden"},
+        {QUIET(.sessions = {.sees_others = true, .old_writers = 1}, .is_unlocked = true), "unknown",
+         "hidden"},
         {QUIET(.running = 3, .is_unlocked = true), "unknown", "hidden"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct story s = healthy();
@@ -107,6 +114,9 @@ static void what_stops_only_some_statements_is_no_outage(void)
     struct story s = healthy();
     pass(&s, 60, COMMITS(.sessions.global_waiters = 5));
     pass(&s, 60, COMMITS(.sessions = {.commit_s = 30, .old_committers = 1}));
+    pass(&s, 60,
+         COMMITS(.new_commits = 900,
+                 .sessions = {.commit_s = 30, .old_committers = 2, .committers = 2}));
     pass(&s, 60, QUIET(.is_unlocked = true));
     UNIT_TRUE(s.changes == 0);
 }
@@ -299,6 +309,29 @@ static void the_time_before_a_commit_does_not_count(void)
     UNIT_TRUE(s.commit_s == 0);
 }
 
+static void a_rollback_is_no_commit_if_the_server_tells_them_apart(void)
+{
+    const struct session_row rows[] = {{1, "batch", "Query", 9, "query end", "DELETE FROM t"}};
+    struct process_summary s = {0};
+    SUMMARIZE(&s, rows, .names_commit_stage = true);
+    UNIT_TRUE(s.committers == 0 && s.old_writers == 1);
+    SUMMARIZE(&s, rows, .names_commit_stage = false);
+    UNIT_TRUE(s.committers == 1);
+}
+
+static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
+{
+    struct session_row rows[] = {
+        {1, PROBE_ACCOUNT "x", "Query", 9, "Commit", "COMMIT"},
+        {2, "dba", "Query", 10, "Writing to net", "/* GUI */ show binlog events"}};
+    struct process_summary s = {0};
+    SUMMARIZE(&s, rows, .elapsed_s = 1);
+    UNIT_UINT(s.probe_commit_s, 0);
+    rows[1].seconds = 5;
+    SUMMARIZE(&s, rows, .elapsed_s = 1);
+    UNIT_UINT(s.probe_commit_s, 9);
+}
+
 static void the_busiest_account_is_found_among_50000_sessions(void)
 {
     const struct session_row rows[] = {{1, "web", "Query", 1, "executing", "SELECT 1"},
@@ -322,4 +355,6 @@ UNIT_MAIN("writes", UNIT_TEST(each_cause_is_named_in_time_and_ends),
           UNIT_TEST(without_a_leader_commits_wait_unless_they_need_none),
           UNIT_TEST(the_holder_of_a_lock_is_a_steady_guess_unless_the_server_names_it),
           UNIT_TEST(the_time_before_a_commit_does_not_count),
+          UNIT_TEST(a_rollback_is_no_commit_if_the_server_tells_them_apart),
+          UNIT_TEST(only_an_older_listing_of_the_binlog_excuses_the_probe),
           UNIT_TEST(the_busiest_account_is_found_among_50000_sessions))
