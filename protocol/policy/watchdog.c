@@ -82,8 +82,7 @@ static struct decision find_stall(const struct observation *o)
         return found(CAUSE_HUNG, "the source cannot be made writable");
     }
     bool is_overloaded = o->guard.health == VOLUME_OVERLOADED;
-    bool is_working = o->large_commit_may_last ||
-                      (guard_measures(o) && o->guard.binlog_quiet_ms < CONFIRMED_MS);
+    bool binlog_grows = guard_measures(o) && o->guard.binlog_quiet_ms < CONFIRMED_MS;
     bool path_fails = o->commits_wait || o->link == LINK_BROKEN;
     if (is_overloaded) {
         return found(CAUSE_NONE, NULL);
@@ -96,11 +95,13 @@ static struct decision find_stall(const struct observation *o)
                                o->commits_wait ? "the leader is connecting to the source" : NULL);
     }
     if (path_fails) {
+        /* The storage engine's work on a large transaction keeps no commit from the cluster. */
+        bool is_working = binlog_grows || (o->large_commit_may_last && !o->commits_wait);
         return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
     }
     if (o->probe_hangs && guard_measures(o)) {
         return o->large_commit_may_last ? found_large_commit()
-               : is_working             ? found(CAUSE_NONE, NULL)
+               : binlog_grows           ? found(CAUSE_NONE, NULL)
                                         : found(CAUSE_HUNG, "commits hang inside the source");
     }
     /* A refused login is no cause in itself, because it may pass before any client notices. */

@@ -177,6 +177,20 @@ def test_a_probe_ends_the_allowance_for_each_large_transaction_before_it(world):
     wait_until(topology.change_number, limit(45))
 
 
+@flavours(full=MARIADB)
+def test_a_large_transaction_does_not_excuse_commits_that_wait_at_the_barrier(world):
+    topology = under_load(Unattended(world))
+    wait_barrier(topology.cluster)
+    old = topology.source
+    old.sql("CREATE TABLE hf_load.large (filler LONGBLOB)")
+    wait_proofs(topology.cluster)
+    old.sql(f"INSERT INTO hf_load.large VALUES (REPEAT('x', {12 << 20}))")
+    began = now()
+    old.keep_guard_down()
+    check_source_is_replaced(topology, old, began)
+    old.process.resume()
+
+
 # ---- no cause
 
 @flavours(full=MARIADB)

@@ -65,6 +65,10 @@ static void a_busy_source_stays(void)
     EXPECT_NOTHING(CAUSE_NONE, o.commits_wait = o.commit_blocks_dump = true,
                    o.guard.binlog_quiet_ms = 0);
     EXPECT_FAILOVER(CAUSE_PATH, o.commits_wait = true, o.guard.binlog_quiet_ms = 0);
+    EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_BROKEN,
+                   o.commit_blocks_dump = o.large_commit_may_last = true);
+    EXPECT_FAILOVER(CAUSE_PATH,
+                    o.commits_wait = o.commit_blocks_dump = o.large_commit_may_last = true);
 }
 
 static void only_a_prompt_commit_refutes_a_faulty_volume(void)
