@@ -18,8 +18,10 @@
 #include "node/monitor/verdict.h"
 #include "node/source/feeds.h"
 #include "raft/state/mode.h"
+#include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
+#include "raft/state/servers.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/packet.h"
@@ -318,7 +320,8 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
 
 struct source_activity monitor_get_activity(const struct monitor *m)
 {
-    return m->activity;
+    bool is_current = m->load.server_id == servers_source_id(cluster_state(m->cluster));
+    return is_current ? m->activity : (struct source_activity){0};
 }
 
 /* The facts for a verdict, with the values that they point to. */

@@ -1,10 +1,12 @@
 /* monitor_activity.c: collects once a second what the monitor's connections and the link have shown
  * of the source's clients, for the verdict on writes (writes.h).
  *
- * Commits are counted by the source, because the link may lag. */
+ * Commits are counted by the source, because the link may lag. But MySQL's counter includes
+ * rollbacks, so it is believed only while the link receives something. */
 #include "node/monitor/monitor_impl.h"
 
 #include "node/monitor/source_variables.h"
+#include "raft/state/servers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -71,7 +73,8 @@ static void measure_load(const struct monitor *m, const struct source_status *li
                                                  link->error_code == CONNECTION_LOST);
     a->is_silent = a->is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
     a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
-    a->quiet_s = l->committed_at ? (l->sampled_at - l->committed_at) / ENV_S : UINT64_MAX;
+    uint64_t committed_at = l->committed_at < l->received_at ? l->committed_at : l->received_at;
+    a->quiet_s = committed_at ? (l->sampled_at - committed_at) / ENV_S : UINT64_MAX;
     a->new_commits = a->is_sampled ? l->new_commits : 0;
     a->new_writes = a->is_sampled ? l->new_writes : 0;
     /* Before the first commit, all samples may include the same blocked writers. */
@@ -97,7 +100,8 @@ static void measure_waits(const struct monitor *m, const struct source_status *l
     monitor_get_report(m, &report);
     a->probes = report.proof.has_proof && !report.proof.lacks_account;
     a->has_slow_probe = p->took >= ENV_S;
-    a->probe_s = p->step >= STEP_BEGIN && p->step <= STEP_COMMIT ? (now - p->began_at) / ENV_S : 0;
+    /* If not even the first statement is answered, the connection may have been lost silently. */
+    a->probe_s = p->step > STEP_BEGIN && p->step <= STEP_COMMIT ? (now - p->began_at) / ENV_S : 0;
     a->ack_s = report.hanging_s > report.waiting_s ? report.hanging_s : report.waiting_s;
     a->ack_s = stalled_s > a->ack_s ? stalled_s : a->ack_s;
     /* Changes that nobody commits are synced only once in each interval. */
@@ -111,6 +115,17 @@ static void measure_waits(const struct monitor *m, const struct source_status *l
 void monitor_measure_activity(struct monitor *m)
 {
     struct source_status link = monitor_link(m);
+    uint32_t server_id = servers_source_id(cluster_state(m->cluster));
+    if (server_id != m->load.server_id) { /* the other observers start afresh during this tick */
+        m->load.server_id = server_id;
+        m->load.asked_at = 0;
+        m->activity = (struct source_activity){0};
+        return;
+    }
+    if (link.transactions != m->load.link_transactions ||
+        link.read >= m->load.link_read + LARGE_BYTES) {
+        m->load.received_at = env_now(m->loop);
+    }
     m->activity = (struct source_activity){.sessions = monitor_get_summary(m)};
     /* If the source is a node of another cluster, clients write elsewhere. */
     if (m->leading && !m->load.is_node) {

@@ -71,8 +71,10 @@ struct monitor_lock {
 
 /* The source's counters and variables that describe its clients, as of the last sample. */
 struct monitor_load {
-    uint64_t asked_at; /* of the first query for the counters that has had no answer */
+    uint32_t server_id; /* of the source that was measured */
+    uint64_t asked_at;  /* of the first query for the counters that has had no answer */
     uint64_t sampled_at, committed_at;
+    uint64_t received_at;  /* when the link last got a transaction, or a part of a large one */
     uint64_t abandoned_at; /* when a LOCK_BINLOG was last given up */
     uint64_t commits, writes, refusals, running, fewest_running, connected, max_connections;
     uint64_t new_commits, new_writes; /* since the sample before */

@@ -68,7 +68,7 @@ static void note_symptom(struct writes_history *h, enum symptom symptom, uint64_
     struct episode *e = &h->episodes[symptom];
     if (seconds) {
         e->seen += e->seen && !e->absent ? 1 : seconds;
-        e->age = longer(e->age + 1, seconds);
+        e->age = e->age ? e->age + 1 : seconds;
         e->absent = 0;
         e->blocker = blocker && blocker->user[0] ? *blocker : e->blocker;
     } else if (e->seen && ++e->absent < SYMPTOM_ROWS[symptom].linger_s) {

@@ -30,6 +30,7 @@ def check_source_is_replaced(topology, old, began):
     __tracebackhide__ = True
     wait_until(topology.change_number, limit(30) + 10)
     check_writes_resume(topology, began)
+    assert topology.cluster.json("status")["writes"]["cause"] not in ("large_transaction", "unexplained", "cluster", "disk")
     assert topology.ledger.commits()[-1].target is not old
     assert now() - began < limit(30) + 5, "a slow source lets a commit through now and then"
 

@@ -329,9 +329,9 @@ def test_the_sessions_of_the_nodes_have_a_short_wait_timeout(world):
 def test_writes_that_fail_on_a_full_volume_are_no_yes(world):
     Volumes(world, separate=["data", "redo"], size=512 << 20)
     site = Site(world, "protected")
-    site.source.sql("CREATE TABLE hf_load.wide (id SERIAL, text TEXT)")
+    site.source.sql("CREATE TABLE hf_load.wide (id INT AUTO_INCREMENT PRIMARY KEY, text TEXT)")
     site.source.volumes.fill("data")
-    site.insist("INSERT INTO hf_load.wide (text) VALUES (REPEAT('x', 60000))")
+    site.insist("INSERT INTO hf_load.wide (text) VALUES " + ", ".join(["(REPEAT('x', 2000))"] * 3))
     site.expect("unknown", "hidden")
     site.source.volumes.heal()
     site.expect_yes()
