@@ -1,9 +1,10 @@
 """Managed mode as an application sees it, under random faults: crashes, power cuts, partitions, faults that last,
 switchovers and rotations of the secrets, all during DDL.
 
-Everything is on: archive, backups, verification, rebuilds, and on MySQL durability=cluster. A pool writes through the
-generated HAProxy configuration, and pauses only when memory is measured. Debezium and `holdfast log show` read. No
-commit may be lost, no operator may be needed, no pause may exceed the promise, and nothing may accumulate.
+Everything is on: archive, backups, verification, rebuilds, and on MySQL durability=cluster. A pool with a query
+timeout writes through the generated HAProxy configuration, and pauses only when memory is measured. Debezium and
+`holdfast log show` read. No commit may be lost, no operator may be needed, no pause may exceed the promise, and
+nothing may accumulate.
 
 HOLDFAST_SEED repeats the choice of faults. HOLDFAST_MINUTES and HOLDFAST_MEGABYTES shorten a run.
 """
@@ -69,7 +70,7 @@ class Application:
         topology.source.sql("CREATE TABLE inventory.commits LIKE hf_load.commits")
         topology.busy_schemas.append("inventory")
         self.haproxy = Haproxy(world, topology, place)
-        self.pool = Pool(world, self.haproxy.writers.number, place, database="inventory")
+        self.pool = Pool(world, self.haproxy.writers.number, place, database="inventory", query_timeout=2)
         self.debezium, self.restarts = Debezium(world, place=place), 0
         self.start_debezium()
         self.debezium.wait_streaming(self.inventory.start(clients=1))

@@ -75,13 +75,14 @@ class Pool(Part):
     go to that database's table `commits`, and stay out of the world's ledger.
     """
 
-    def __init__(self, world, port, place=LOOPBACK, rate=20, program=None, database=None):
+    def __init__(self, world, port, place=LOOPBACK, rate=20, program=None, database=None, query_timeout=0):
         super().__init__(world)
         self.is_in_ledger = not database
         client = next(world.ledger.clients)
         self.process = world.start(*place.enter, *program or ["node", E2E / "connectors/pool.js"], port, rate,
                                    client * 10**9, *[database] * bool(database),
-                                   env=None if program else need_npm("mysql2@3"), log=subprocess.PIPE)
+                                   env=None if program else {**need_npm("mysql2@3"), "QUERY_TIMEOUT_MS": str(query_timeout * 1000)},
+                                   log=subprocess.PIPE)
         world.background(self.read, client)
         self.wait_commits()
 
