@@ -415,6 +415,19 @@ def test_refusal_incident(shop):
     shop.check_refused("incident", mistake)
 
 
+@flavours(full=MARIADB)
+def test_a_constraint_does_not_become_the_operators_sql(shop):
+    stolen = shop.source.dir / "stolen"
+    shop.sql(rf"""ALTER TABLE orders ADD CHECK (CONCAT(status, _utf8mb4'\\'') IS NOT NULL)) """
+             f"""UNION SELECT 1 INTO OUTFILE "{stolen}" #') <> 'z')""")
+    mistake = shop.commit("UPDATE orders SET status = 'x'")
+    shop.check_refused("constraint", mistake, ways=[APPLY])
+    shop.run_script(shop.world.run(*shop.command(mistake, "--sql")).out)
+    assert shop.column("SELECT DISTINCT status FROM orders") == ["new"] and not stolen.exists()
+    shop.sql(r"CREATE TABLE t (id INT PRIMARY KEY, `a'` TEXT, CHECK (`a'` NOT IN ('it''s', 'b\\', '_c'))); INSERT INTO t VALUES (1, '')")
+    shop.check_undone("UPDATE t SET `a'` = 'x'")
+
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_refusal_constraint(shop):
     shop.sql("ALTER TABLE orders ADD CHECK (a < b)")

@@ -5,6 +5,11 @@
 #include "tools/rows/undo/undo_impl.h"
 
 /* clang-format off */
+#include <ctype.h>
+
+#define MSG_UNSAFE_EXPRESSION \
+    "a CHECK constraint or generated column of %s has a string with a prefix such as _utf8mb4, which this server does not print faithfully.\n" \
+    "So the command cannot test the old values against it. Use --sql, with which the server tests them"
 #define MSG_GENERATED_VALUE_DIFFERS \
     "the server computes a different value for the generated column %s of %s than the original. Was the row written in a time zone other than the server's default?"
 #define MSG_ROW_NOT_RESTORED \
@@ -205,11 +210,33 @@ static void read_back(struct undo *u, struct table *t, struct range range)
     chunk_free(chunk);
 }
 
+/* Does the expression have a string with a character set, such as _utf8mb4'a'? */
+static bool has_introducer(const char *expression)
+{
+    char quote = 0;
+    for (const char *p = expression; *p; p++) {
+        if (quote == '\'' && p[0] == '\\' && p[1]) {
+            p++;
+        } else if (quote) {
+            quote = *p == quote ? 0 : quote;
+        } else if (*p == '\'' && p > expression && isalnum((unsigned char)p[-1])) {
+            return true;
+        } else if (*p == '\'' || *p == '`') {
+            quote = *p;
+        }
+    }
+    return false;
+}
+
 /* An old value may not go together with a later one of another column. For row events, MariaDB does
  * not check CHECK constraints, and no server checks that a generated value fits in its column. */
 static void check_condition(struct undo *u, struct table *t, struct range range,
                             const char *condition, const char *harm)
 {
+    if (!u->source.dialect.escapes_introduced_strings && has_introducer(condition)) {
+        undo_refuse(u, "constraint", MSG_UNSAFE_EXPRESSION, t->label);
+        return;
+    }
     struct chunk *chunk = chunk_new(t, range);
     while (chunk_continue(u, chunk)) {
         LOCAL_BUF(sql, VALUE_MAX);
