@@ -5,7 +5,6 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/probe.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,11 +42,30 @@ static bool begins_with(const char *text, const char *start)
     return !strncasecmp(text, start, strlen(start));
 }
 
+static const char *skip_space(const char *sql)
+{
+    return sql + strspn(sql, " \t\r\n");
+}
+
+/* A comment that the server executes is not skipped. */
 static const char *skip_comment(const char *sql)
 {
-    const char *comment_end = begins_with(sql, "/*") ? strstr(sql, "*/") : NULL;
-    sql = comment_end ? comment_end + 2 : sql;
-    return sql + strspn(sql, " \t\r\n");
+    bool is_comment = begins_with(sql, "/*") && sql[2] != '!' && !begins_with(sql + 2, "M!");
+    const char *end = is_comment ? strstr(sql + 2, "*/") : NULL;
+    return skip_space(end ? end + 2 : sql);
+}
+
+/* Any account chooses the text of its statements, so nothing may stand between these words. */
+static bool statement_lists_binlog(const char *sql)
+{
+    static const char *const WORDS[] = {"SHOW", "BINLOG", "EVENTS", NULL};
+    for (const char *const *word = WORDS; *word; word++) {
+        if (!begins_with(sql, *word)) {
+            return false;
+        }
+        sql = skip_space(sql + strlen(*word));
+    }
+    return true;
 }
 
 /* DDL does not count, because backups hold it up on purpose. */
@@ -180,7 +198,7 @@ bool process_list_summarize(struct process_summary *summary, const struct result
             continue;
         }
         uint64_t seconds = cell_number(list, row, SECONDS);
-        if (!fnmatch("SHOW*BINLOG*EVENTS*", sql, FNM_CASEFOLD) && seconds > binlog_read_s) {
+        if (statement_lists_binlog(sql) && seconds > binlog_read_s) {
             binlog_read_s = seconds;
         }
         if (begins_with(cell(list, row, USER), PROBE_ACCOUNT) && !strcasecmp(sql, "COMMIT") &&

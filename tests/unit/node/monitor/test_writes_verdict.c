@@ -330,6 +330,13 @@ static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
     rows[1].seconds = 5;
     SUMMARIZE(&s, rows, .elapsed_s = 1);
     UNIT_UINT(s.probe_commit_s, 9);
+    const struct session_row lies[] = {
+        rows[0],
+        {2, "guest", "Query", 99, "User sleep", "SHOW /* BINLOG EVENTS */ TABLES WHERE SLEEP(999)"},
+        {3, "guest", "Query", 99, "User sleep", "/*! DO SLEEP(999) */ SHOW BINLOG EVENTS"},
+        {4, "guest", "Query", 99, "User sleep", "/*/ SHOW BINLOG EVENTS */ DO SLEEP(999)"}};
+    SUMMARIZE(&s, lies, .elapsed_s = 1);
+    UNIT_UINT(s.probe_commit_s, 9);
 }
 
 static void the_busiest_account_is_found_among_50000_sessions(void)
