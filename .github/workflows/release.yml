@@ -22,10 +22,9 @@ jobs:
     timeout-minutes: 360
     permissions:
       contents: read
-    container:
-      image: debian:12
-      # The tests create namespaces and boot systemd, and leave orphans for init to reap.
-      options: --init --privileged
+    container: debian:12
+    outputs:
+      digest: ${{ steps.build.outputs.digest }}
     steps:
       - name: Check that the registry is known
         if: vars.REGISTRY == ''
@@ -48,12 +47,13 @@ jobs:
             echo "::error::the tag is $GITHUB_REF_NAME, but configure has the version $version"
             exit 1
           fi
-      # The upgrade comes first, so that no later installation changes a tool between the build and the rebuild.
       - run: |
           DEBIAN_FRONTEND=noninteractive apt-get upgrade -y
-          tools/dev/deps install build tests servers e2e release
-      - run: packaging/release /tmp/release
-      # The files are stored before the tests install programs from PyPI, which could otherwise change them.
+          tools/dev/deps install build release
+      - id: build
+        run: |
+          packaging/release /tmp/release
+          echo "digest=$(sha256sum </tmp/release/SHA256SUMS)" >>"$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v4
         with:
           name: release
@@ -61,6 +61,36 @@ jobs:
             /tmp/release/SHA256SUMS
             /tmp/release/*.*
           if-no-files-found: error
+
+  # The tests run programs from PyPI, so they get a job and a build of their own, which must equal the first one.
+  test:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    permissions:
+      contents: read
+    container:
+      image: debian:12
+      # The tests create namespaces and boot systemd, and leave orphans for init to reap.
+      options: --init --privileged
+    steps:
+      - name: Install Git, so that the checkout is a repository
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git
+          git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Build the release again
+        env:
+          DIGEST: ${{ needs.build.outputs.digest }}
+        run: |
+          DEBIAN_FRONTEND=noninteractive apt-get upgrade -y
+          tools/dev/deps install build tests servers e2e release
+          packaging/release /tmp/release
+          [ "$(sha256sum </tmp/release/SHA256SUMS)" = "$DIGEST" ]
       - name: Build the previous release, for the test of an upgrade
         run: |
           git worktree add --detach /tmp/previous-source "$(sed '/^#/d' tests/previous-release)"
@@ -69,12 +99,10 @@ jobs:
         env:
           HOLDFAST_RELEASE: /tmp/release
           HOLDFAST_PREVIOUS: /tmp/previous
-        run: |
-          tools/check --soak servers/release/test_rebuild.py
-          tools/check --full servers/release
+        run: tools/check --full servers/release
 
   sign:
-    needs: build
+    needs: [build, test]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     permissions:
@@ -83,10 +111,15 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: release
+      - name: Check that the files are those of the build
+        env:
+          DIGEST: ${{ needs.build.outputs.digest }}
+        run: |
+          [ "$(sha256sum <SHA256SUMS)" = "$DIGEST" ]
+          sha256sum --check SHA256SUMS
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
       - name: Sign the checksums, and verify them as a user would
         run: |
-          sha256sum --check SHA256SUMS
           cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
           cosign verify-blob --bundle SHA256SUMS.sigstore.json \
             --certificate-identity "$GITHUB_SERVER_URL/$GITHUB_WORKFLOW_REF" \
@@ -99,7 +132,7 @@ jobs:
 
   # The image is for amd64 only. It has its own build, with Debian 13's libraries, which the SBOMs do not describe.
   image:
-    needs: sign
+    needs: [build, sign]
     runs-on: ubuntu-latest
     timeout-minutes: 45
     permissions:
@@ -111,6 +144,12 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: release
+      - name: Check that the files are those of the build
+        env:
+          DIGEST: ${{ needs.build.outputs.digest }}
+        run: |
+          [ "$(sha256sum <SHA256SUMS)" = "$DIGEST" ]
+          sha256sum --check SHA256SUMS
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
       - name: Build the image from the source tarball, and check that its programs start
         run: |
@@ -131,7 +170,7 @@ jobs:
           cosign sign --yes "$(docker inspect --format '{{index .RepoDigests 0}}' "$IMAGE")"
 
   publish:
-    needs: [sign, image]
+    needs: [build, sign, image]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     permissions:
@@ -139,11 +178,20 @@ jobs:
     steps:
       - uses: actions/download-artifact@v5
         with:
+          pattern: "{release,signature}"
           merge-multiple: true
+      - name: Check that the files are those of the build
+        env:
+          DIGEST: ${{ needs.build.outputs.digest }}
+        run: |
+          [ "$(sha256sum <SHA256SUMS)" = "$DIGEST" ]
+          sha256sum --check SHA256SUMS
       - name: Publish the files
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
+          mapfile -t files < <(awk '{ print $2 }' SHA256SUMS)
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Holdfast ${GITHUB_REF_NAME#v}" \
-            --notes "The changes are in $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md" ./*
+            --notes "The changes are in $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md" \
+            SHA256SUMS SHA256SUMS.sigstore.json "${files[@]}"
