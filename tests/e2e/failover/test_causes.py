@@ -99,7 +99,8 @@ def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
     wait_proofs(topology.cluster)
     old, began = topology.source, now()
     with old.volumes.freeze("data") if fault == "hung" else contextlib.nullcontext(old.volumes.fill("data")):
-        wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down", limit(10))
+        # InnoDB sometimes aborts on a full volume. The failover then comes before any report of an outage.
+        wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down" or not old.process.running, limit(10))
         wait_until(lambda: not (topology.heir.read_only and topology.third.read_only), limit(30))
     print(f"replaced after {now() - began:.1f} s")
     assert now() - began < limit(30)
