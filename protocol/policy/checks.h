@@ -141,7 +141,7 @@ enum {
     C(option_file, ADMIN, OF_SOURCE | OF_REPLICAS, 0, ADVISES, "without the gate, a restart gives it the role that its option file says: a source would refuse writes, and a replica would accept them", "Check its option file: a replica needs read_only = ON there, and the source should not have it. This advice ends with its next restart") \
     C(second_master, ADMIN, OF_SOURCE, 0, WARNS, "if that server is a second writable master, its commits do not wait for the cluster", "Make that server read-only, and run holdfast replica move for it. If it is meant to take writes, waive this check") \
     C(missing_events, ADMIN, OF_REPLICAS, DANGER_FAILOVER, WARNS, "as the source it would not run them, and as a replica it stops when a new source enables them", "Unless it only lags, run DROP EVENT IF EXISTS and CREATE EVENT for each on the source; all replicas then get them") \
-    C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, or would not run after a failover, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source. If there are too many, finish the upgrade of the nodes, or drop some")
+    C(events, ADMIN, OF_SOURCE, 0, WARNS, "a scheduled event does not run, or would not run after a failover, although no operator has disabled it", "Run ALTER EVENT ... ENABLE or DISABLE on the source, or SET GLOBAL event_scheduler = ON, which mariadb-upgrade undoes. If there are too many, finish the upgrade of the nodes, or drop some")
 
 /* clang-format on */
 

@@ -108,6 +108,7 @@
     F(binlog_in_engine, "it keeps its binlog in a storage engine, so its commits could not wait for ACKs") \
     F(missing_events, "it is missing $1 of the source's scheduled events, as after a dump without --events") \
     F(too_many_events, "it has $1 scheduled events, but a failover would enable only the first $2") \
+    F(scheduler_off, "it has enabled events, but its event scheduler is off") \
     F(idle_event, "the event $1 has not run since this server became the source") \
     F(open_relay_account, "an account that uses the relay is valid from anywhere: $1") \
     F(wrong_value, "its $C is $1, not $2") \

@@ -52,7 +52,7 @@
     V("event_scheduler", "event_scheduler", \
       "`OFF` on a source that is being replaced, on a server that is being rebuilt, and on one that the gate starts offline; a new source gets the old one's value", \
       "events would write on a server that is not the source", \
-      "stays until a promotion or a restart") \
+      "a replica keeps it until it restarts. A source with the gate gets its last value again after each restart, so change it there with `SET GLOBAL`") \
     V("", "gtid_strict_mode", \
       "`ON` in managed mode, but `OFF` on a running candidate with parallel appliers, and while a replica passes a harmless errant transaction", \
       "a position must identify one history, but a stop in this mode can make parallel appliers skip a transaction", \

@@ -119,6 +119,18 @@ def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     assert [server.value("SELECT @@event_scheduler") for server in (new, old)] == ["ON", "OFF"]
 
 
+@flavours(full=BOTH)
+def test_enabled_events_without_a_scheduler_are_reported(topology):
+    def codes():
+        servers = topology.cluster.json("check", "--db-user", "ops")["servers"]
+        return [code for server in servers for condition in server["conditions"] for code in condition["codes"]]
+
+    topology.source.sql("SET GLOBAL event_scheduler = OFF; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1")
+    assert "scheduler_off" in codes()
+    topology.source.sql("SET GLOBAL event_scheduler = ON")
+    assert "scheduler_off" not in codes()
+
+
 @flavours(full=MARIADB)
 def test_an_event_that_the_new_source_lacks_is_named_and_does_not_run_on_the_old_one(topology):
     old = topology.source

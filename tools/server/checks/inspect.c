@@ -1125,9 +1125,15 @@ static void ask_events(struct question *q)
 {
     server_ask(
         q->r, q->s,
-        "SELECT COUNT(*) AS Events, MIN(IF(STATUS LIKE '%%SIDE_DISABLED', CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), NULL)) AS Idle FROM information_schema.EVENTS");
+        "SELECT COUNT(*) AS Events, @@GLOBAL.event_scheduler = 'OFF' AND SUM(STATUS = 'ENABLED') AS Stopped, MIN(IF(STATUS LIKE '%%SIDE_DISABLED', CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), NULL)) AS Idle FROM information_schema.EVENTS");
     if (run_cell(q->r, 0, "Idle")[0]) {
         found(q, FOUND_idle_event, run_cell(q->r, 0, "Idle"));
+    }
+    /* In managed mode, each source gets the value of the last one, whatever its option file says.
+     */
+    if (q->in->policy.mode == MODE_MANAGED && !q->s->read_only &&
+        value_is_yes(run_cell(q->r, 0, "Stopped"))) {
+        found(q, FOUND_scheduler_off, "");
     }
     if (strtoul(run_cell(q->r, 0, "Events"), NULL, 10) > SCHEDULED_EVENTS_MAX) {
         LOCAL_STR(capacity) = mem_printf("%u", SCHEDULED_EVENTS_MAX);
