@@ -121,7 +121,7 @@ enum {
     C(failover_account, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "a node may be unable to log in there, to change the source, or to compare a server", "Run holdfast source repair; if you created the account yourself, grant what is missing") \
     C(cluster_account, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "the cluster could not follow it", "Run holdfast source repair; if you created the account yourself, let the server replicate it") \
     C(transaction_read_only, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, BLOCKS, "as the source it would refuse the writes of clients", "Disable it there and in the configuration file; read_only is enough for a replica") \
-    C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate keeps a crashed source offline until the cluster has read its binlog", "Run that statement on the source, or that command on a node") \
+    C(closed_login, ADMIN, OF_BOTH, DANGER_FAILOVER, WARNS, "the gate keeps a crashed source offline until the cluster has read its binlog", "Apply the remedy above: a statement on the source, or a holdfast command on a node") \
     C(backup_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "its replication cannot be stopped meanwhile", "Wait until the backup has ended") \
     C(read_lock, ADMIN, OF_CANDIDATE, DANGER_FAILOVER, DELAYS, "as the source it could not commit meanwhile", "Wait until the backup has ended") \
     C(prepared_xa, ADMIN, OF_SOURCE, DANGER_TWO_SOURCES, DELAYS, "XA COMMIT succeeds on an old source although it is read-only", "Let the transaction manager commit them or roll them back; XA RECOVER lists them") \

@@ -881,8 +881,8 @@ def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
 # ---- accounts and servers
 
 def printed_grants(shop):
-    """The GRANTs of docs/recovery.md#undo-a-transaction for this server."""
-    grants = [line for _, line in printed("accounts.md", "## Privileges for undo")]
+    """The GRANTs of docs/accounts.md for this server."""
+    grants = [line.replace("'ops'@'10.0.0.%'", "ops") for _, line in printed("accounts.md", "## Privileges for undo")]
     text = "".join(grants[2:] if shop.is_mariadb else grants[:2])
     return text.replace("REPLICATION_APPLIER", "SUPER") if shop.flavour == MYSQL_5_7 else text
 

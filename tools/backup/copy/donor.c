@@ -17,7 +17,7 @@
 
 /* clang-format off */
 #define MSG_COPY_WOULD_STOP_COMMITS \
-    "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup: set backup_from_source=on, run holdfast backup create on the source, and then this command on the new server, with -h NODE -u ADMINISTRATOR"
+    "%s is the source, and has tables that are not InnoDB: a copy of them would have to stop its commits. Convert them with ALTER TABLE ... ENGINE=InnoDB, or use a backup, which needs an empty backup_exclude: if there is none, set backup_from_source=on, and run holdfast backup create on the source. Then run this command on the new server, with -h NODE -u ADMINISTRATOR"
 #define MSG_CLONE_NEEDS_PLUGIN \
     "%s lacks the file of the barrier's plugin, so it cannot CLONE %s, and a dump is used. For the faster copy, install Holdfast's package on its host"
 /* clang-format on */
