@@ -373,3 +373,16 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
     topology.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
     other.holdfast(*topology.ops_words("failover", heir, "--wait", "30"))
     assert heir.sql("SHOW DATABASES LIKE 'last'")
+
+
+@flavours(full=MARIADB)
+def test_an_old_source_with_hung_commits_can_be_checked(world, protected):
+    """The commits keep MariaDB from listing its binlog files."""
+    old = protected.source
+    world.load(old, clients=8, pause=0.01, timeout=300)
+    protected.ops("failover", protected.heir, "--force")
+    wait_until(old.waiting_commits)
+    time.sleep(1)  # until all clients are blocked
+    result = protected.ops("check", old, check=False)
+    assert result.status in (0, 1) and old.address in result.out
+    old.kill()

@@ -159,6 +159,10 @@ static void examine_list_errant(struct listing *l)
     if (errant_read(l->r, l->d->server, l->d->errant, l->r->held, ERRANT_READ_S, examine_take_event,
                     l, &em) &&
         l->left == EVENTS_LISTED) {
+        if (!l->d->server->conn) { /* a statement that times out ends the connection */
+            run_say(l->r, "  they cannot be read: %s", em.text);
+            return;
+        }
         run_say(l->r,
                 "  (they cannot be read one by one: %s; these are the last events in its files:)",
                 em.text);
