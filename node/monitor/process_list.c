@@ -48,11 +48,18 @@ static const char *skip_space(const char *sql)
 }
 
 /* A comment that the server executes is not skipped. */
-static const char *skip_comment(const char *sql)
+static const char *skip_comments(const char *sql)
 {
-    bool is_comment = begins_with(sql, "/*") && sql[2] != '!' && !begins_with(sql + 2, "M!");
-    const char *end = is_comment ? strstr(sql + 2, "*/") : NULL;
-    return skip_space(end ? end + 2 : sql);
+    for (;;) {
+        sql = skip_space(sql);
+        bool is_block = begins_with(sql, "/*") && sql[2] != '!' && !begins_with(sql + 2, "M!");
+        bool is_line = sql[0] == '#' || begins_with(sql, "-- ");
+        const char *end = is_block ? strstr(sql + 2, "*/") : is_line ? strchr(sql, '\n') : NULL;
+        if (!end) {
+            return sql;
+        }
+        sql = end + (is_block ? 2 : 1);
+    }
 }
 
 /* Any account chooses the text of its statements, so nothing may stand between these words. */
@@ -85,7 +92,7 @@ static enum activity session_activity(const struct result *list, size_t row)
         !strcmp(cell(list, row, USER), "system user")) {
         return IS_INTERNAL;
     }
-    const char *state = cell(list, row, STATE), *sql = skip_comment(cell(list, row, STATEMENT));
+    const char *state = cell(list, row, STATE), *sql = skip_comments(cell(list, row, STATEMENT));
     if (begins_with(state, "Waiting for") && begins_with(sql, "FLUSH") &&
         strcasestr(sql, "READ LOCK")) {
         return TAKES_GLOBAL_LOCK;
@@ -193,7 +200,7 @@ bool process_list_summarize(struct process_summary *summary, const struct result
         enum activity activity = session_activity(list, row);
         summary->sees_others = summary->sees_others ||
                                strcmp(cell(list, row, USER), cell(list, 0, USER)) != 0;
-        const char *sql = skip_comment(cell(list, row, STATEMENT));
+        const char *sql = skip_comments(cell(list, row, STATEMENT));
         if (activity == IS_INTERNAL || (activity == IS_OTHER && !sql[0])) {
             continue;
         }

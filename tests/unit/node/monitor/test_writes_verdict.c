@@ -323,7 +323,7 @@ static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
 {
     struct session_row rows[] = {
         {1, PROBE_ACCOUNT "x", "Query", 9, "Commit", "COMMIT"},
-        {2, "dba", "Query", 10, "Writing to net", "/* GUI */ show binlog events"}};
+        {2, "dba", "Query", 10, "Writing to net", "/* GUI */ -- mine\n# too\nshow binlog events"}};
     struct process_summary s = {0};
     SUMMARIZE(&s, rows, .elapsed_s = 1);
     UNIT_UINT(s.probe_commit_s, 0);
