@@ -152,6 +152,8 @@ def change_members(shop):
     for file in lost.dir.glob("shop.*"):
         file.unlink()
     shop.follow([replace, token, join])
+    wait_until(lambda: "old_secrets" in [problem["kind"] for problem in shop.status()["problems"]])
+    shop.type("holdfast sql 'ALTER OLD SECRETS FORGET'")  # the disk has been erased
     shop.wait_whole()
 
 
