@@ -98,7 +98,7 @@ static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
 }
 
 /* The newest file of `old` keeps its ordinal (the running number by which iterators know a file),
- * so that its iterators go on with the file after it. If the new list does not have that newest
+ * so that its iterators continue with the file after it. If the new list does not have that newest
  * file, the ordinals get a gap, so that its iterators find no file after it. */
 int fileset_load(const char *binlog_dir, const struct fileset *old, const struct filelist *files,
                  struct fileset **out, struct errmsg *em)

@@ -99,7 +99,7 @@ int iterator_open_next_whole(const struct iterator *ended, struct iterator **out
 
 /* Like iterator_open_position, for somebody who wants each transaction of the cluster once. The
  * iterator leaves out what the cluster had before the era, as if it had come from the older eras.
- * After ITERATOR_ERA_END, go on with iterator_open_next_once. */
+ * After ITERATOR_ERA_END, continue with iterator_open_next_once. */
 int iterator_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
                        struct iterator **out, struct errmsg *em);
 int iterator_open_next_once(const struct iterator *ended, struct iterator **out, struct errmsg *em);
