@@ -590,7 +590,7 @@ static const struct statement {
     {"SELECT IP FROM performance_schema.host_cache *", .answer = NO_ROWS},
     {"SELECT 1 FROM performance_schema.*", .answer = NO_ROWS},
     {"SELECT UNIX_TIMESTAMP(MAX(*.EVENTS", .answer = "-\n\\N"},
-    {"SELECT COUNT(?) AS Events, *", .answer = "Events\tIdle\n0\t\\N"},
+    {"SELECT COUNT(?) AS Events, *", .answer = "Events\tStopped\tIdle\n0\t\\N\t\\N"},
     {"SELECT * FROM information_schema.EVENTS*", .answer = NO_ROWS},
     {"SELECT * FROM information_schema.TABLES *", .answer = NO_ROWS},
 };
