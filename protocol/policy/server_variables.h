@@ -4,7 +4,8 @@
  *
  * tests/e2e/guides/test_server_variables.py fails if the code sets a variable that has no row here,
  * or if a row names one that the code does not set. `make manual` writes the table into
- * docs/servers.md. The private server of a backup or a restore is Holdfast's own, and is not covered.
+ * docs/servers.md. The private server of a backup or a restore is Holdfast's own, and is not
+ * covered.
  */
 #ifndef HOLDFAST_PROTOCOL_POLICY_SERVER_VARIABLES_H
 #define HOLDFAST_PROTOCOL_POLICY_SERVER_VARIABLES_H
