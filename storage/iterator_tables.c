@@ -1,7 +1,7 @@
 /* iterator_tables.c: lets a search jump over the parts of a file that concern only other tables.
  *
  * Happy path: the file's index is read once. Neighbouring entries without a wanted table make a
- * part, and an iterator that is between two transactions in such a part goes on at its end. The
+ * part, and an iterator that is between two transactions in such a part continues at its end. The
  * first and the last entry of a file belong to no part, so a search sees when each file begins and
  * ends. What is added to the newest file afterwards is read completely.
  *
@@ -65,7 +65,8 @@ static size_t find_other_parts(struct iterator *r, const char *patterns)
 
 size_t iterator_skip_other_tables(struct iterator *r, const char *patterns)
 {
-    /* In a new era on MariaDB, the GTIDs are needed until those of the old era are passed. */
+    /* A new era on MariaDB can repeat transactions of the old one. The iterator finds them by their
+     * GTIDs, so it must skip nothing until it has passed them. */
     if (!r->shown || r->at >= r->limit || txn_is_open(&r->txn) || r->landed || r->arriving ||
         r->look || r->jump.offset || r->n_unreached) {
         return 0;
