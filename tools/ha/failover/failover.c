@@ -13,6 +13,7 @@
 #include "protocol/base/mem.h"
 #include "tools/backup/copy/copy.h"
 #include "tools/common/mysqld/backup_sessions.h"
+#include "tools/common/mysqld/barrier.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/mysqld/semi_sync.h"
@@ -140,6 +141,15 @@ static bool catch_up_is_done(struct run *r, const struct failover_run *p, struct
     return gtid_set_is_empty(unapplied) || !c->server.applies || p->options->force;
 }
 
+/* The old source of an unfinished switchover still has its barrier, at which its own promotion
+ * would wait. Once it has been chosen, it is too late to disarm that. */
+static void catch_up_disarm_old_source(struct run *r, struct server *s)
+{
+    if (known_server_find(r, s->server_id).status.state == STATE_DEMOTED) {
+        barrier_disarm(r, s);
+    }
+}
+
 static bool is_first_choice(const struct failover_run *p, const struct candidate *c)
 {
     return !p->chosen && c == candidates_best(&p->candidates, CANDIDATE_FIT);
@@ -167,6 +177,7 @@ static void catch_up_work(struct run *r, struct candidate *c, void *arg)
             has_ended_backups = true;
         }
         if (catch_up_is_done(r, p, c, &progress)) {
+            catch_up_disarm_old_source(r, &c->server);
             return;
         }
         double now = clock_seconds();
