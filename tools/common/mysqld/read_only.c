@@ -129,7 +129,8 @@ bool read_only_free_connections(struct run *r, struct server *s)
             "SELECT COUNT(*) + %d > @@max_connections FROM information_schema.PROCESSLIST WHERE USER <> 'system user'",
             NEEDED)) &&
         server_ask(r, s,
-                   OTHER_ACCOUNTS " AND COMMAND = 'Sleep' AND TIME > 1 ORDER BY TIME DESC LIMIT %d",
+                   OTHER_ACCOUNTS " AND INSTR(USER, 'holdfast_') <> 1 AND COMMAND = 'Sleep'"
+                                  " ORDER BY TIME DESC LIMIT %d",
                    NEEDED) &&
         r->rows.nrows) {
         read_only_kill_listed(r, s,

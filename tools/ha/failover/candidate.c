@@ -95,6 +95,10 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     }
     if (planned) {
         candidate_await_connection(r, s);
+    } else { /* this session may have the one connection that is reserved for an administrator */
+        struct attempt attempt = run_attempt(r);
+        read_only_free_connections(r, s);
+        run_recover(r, attempt, NULL);
     }
     if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
         return false;
