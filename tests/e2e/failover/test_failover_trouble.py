@@ -1,11 +1,13 @@
 """A failover in which more goes wrong than the loss of the source. It still ends with one source."""
+import contextlib
 import signal
+import threading
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, SqlError, Topology, flavours,
-                     holds_for, limit, now, wait_for, wait_until)
+from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
+                     flavours, holds_for, limit, now, wait_for, wait_until)
 from failover.test_auto_failover import pause_guard
 from failover.test_checks import acknowledge_commits_of, count, insert
 
@@ -49,6 +51,46 @@ def test_a_source_that_stalls_keeps_its_role_while_no_candidate_has_caught_up(wo
         other_dump.sql("UNLOCK TABLES")
         wait_for(lambda: [topology.change()[part] for part in ("to", "step")], [topology.third.address, "done"], 15)
     assert count(topology.third) == 2
+
+
+@flavours(full=BOTH, soak=NEWEST)
+def test_the_old_source_takes_over_again_if_the_target_of_a_switchover_dies(world):
+    """The old source is not a replica yet, so its barrier is still armed."""
+    topology = Unattended(world)
+    old, target, third = topology.servers
+    topology.load()
+    topology.switch_off(third)
+    command = start_until(world, topology, "final", "switchover", target, "--wait", "30")
+    topology.switch_off(target)
+    command.kill()
+
+    wait_for(lambda: [topology.change()[part] for part in ("kind", "to", "step")], ["auto", old.address, "done"], 40)
+    topology.wait_writes()
+    topology.loads[0].stop()
+    world.ledger.check(old)
+
+
+@flavours(full=BOTH)
+def test_busy_pools_that_fill_the_candidates_do_not_delay_a_failover(world):
+    topology = Unattended(world)
+    is_over = threading.Event()
+
+    def use_pooled_connection(server):
+        while not is_over.is_set():
+            with contextlib.suppress(SqlError), server.connect(user="app", password=PASSWORD) as session:
+                while not is_over.wait(0.3):
+                    session.sql("SELECT 1")
+            is_over.wait(5)
+
+    with topology.heir.connect() as heir, topology.third.connect() as third, contextlib.ExitStack() as at_end:
+        at_end.callback(is_over.set)
+        for server, session in ((topology.heir, heir), (topology.third, third)):
+            session.sql("SET GLOBAL max_connections = 40")
+            for _ in range(50):
+                world.background(use_pooled_connection, server)
+            wait_until(lambda: session.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST") >= 40)
+        topology.switch_off(topology.source)
+        wait_for(lambda: [topology.change()[part] for part in ("kind", "step")], ["auto", "done"], limit(10))
 
 
 @pytest.mark.background
