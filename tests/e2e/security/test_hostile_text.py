@@ -56,6 +56,20 @@ def test_the_text_of_a_routine_does_not_become_statements_of_a_dump(world):
     assert result.status == 0
 
 
+@flavours(full=MYSQL)
+def test_the_name_of_a_secondary_engine_does_not_become_sql_of_a_dump(world):
+    """MySQL accepts any name there, and SHOW CREATE TABLE prints it without quotes."""
+    site, new = dump_site(world)
+    as_author(site.source, "CREATE TABLE plain (id INT) SECONDARY_ENGINE = RAPID",
+              "CREATE TABLE loot (id INT) SECONDARY_ENGINE = `x SELECT User FROM mysql.user`")
+    wait_for_donor(site)
+    site.cluster.refused("table_unsupported: d.loot", *words(new, "--yes"))
+    assert not new.sql("SELECT 1 FROM information_schema.TABLES WHERE TABLE_NAME = 'loot'")
+    as_author(site.source, "ALTER TABLE loot SECONDARY_ENGINE = NULL")
+    wait_for_donor(site)
+    add(site.cluster, new, "--yes")
+
+
 def definitions(server):
     """All that SHOW CREATE says about the database `d`, as bytes, except for what differs on any replica."""
     found = {}

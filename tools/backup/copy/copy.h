@@ -69,6 +69,9 @@ enum { DUMP_SCRIPT_MAX = 1 << 30 }; /* bytes */
 bool dump_read_definitions(struct copy *c, struct dumping *g, struct buf *before,
                            struct buf *after);
 bool dump_load_script(struct run *r, struct dumping *g, struct buf *script); /* empties it */
+/* Refuses a result of SHOW CREATE TABLE in which the table's creator could have planted SQL. MySQL
+ * prints any name of a secondary engine as it is, so that must be one word, and the last. */
+bool copy_check_table_definition(struct run *r, const char *table, const char *text, size_t n);
 
 /* ---- copy_rows.c ---- */
 

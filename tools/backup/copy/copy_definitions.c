@@ -16,6 +16,7 @@
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
 
+#include <ctype.h>
 #include <string.h>
 
 enum { HA_ERR_NOT_A_TABLE = 130, ER_NO_SUCH_TABLE = 1146, ER_VIEW_INVALID = 1356 };
@@ -163,6 +164,22 @@ static void definitions_put_create(struct reading *in, const char *keyword,
     }
 }
 
+bool copy_check_table_definition(struct run *r, const char *table, const char *text, size_t n)
+{
+    static const char option[] = " SECONDARY_ENGINE=";
+    const char *found = memmem(text, n, option, strlen(option));
+    for (const char *at = found ? found + strlen(option) : text + n; at < text + n; at++) {
+        if (!isalnum((uint8_t)*at) && *at != '_') {
+            return run_fail(r, ERROR_table_unsupported,
+                            "%s has a SECONDARY_ENGINE, whose name MySQL prints without quotes, "
+                            "so its definition is not safe to run. To remove the option: "
+                            "ALTER TABLE ... SECONDARY_ENGINE = NULL",
+                            table);
+        }
+    }
+    return run_ok(r);
+}
+
 static void definitions_read_object(struct reading *in, const struct object_class *class,
                                     const struct result *list, size_t row, struct buf *script)
 {
@@ -180,6 +197,11 @@ static void definitions_read_object(struct reading *in, const struct object_clas
     LOCAL_STR(show) = mem_printf("SHOW CREATE %s %s", keyword, buf_cstr(&quoted));
     dump_query(in->g, in->catalog, buf_cstr(&use), &shown);
     dump_query(in->g, in->catalog, show, &shown);
+    size_t n = 0;
+    const char *text = result_value(&shown, 0, class->column, &n);
+    if (text && !strcmp(keyword, "TABLE")) {
+        copy_check_table_definition(r, what + strlen("TABLE "), text, n);
+    }
     if (!strcmp(keyword, "VIEW")) { /* an invalid view should fail now, and not after all rows */
         server_ask(r, in->catalog, "SHOW COLUMNS FROM %s", buf_cstr(&quoted));
     }

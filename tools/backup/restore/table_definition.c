@@ -120,6 +120,7 @@ bool table_definition_read(struct table_restore *x, struct recovered_table *t)
     struct run *r = x->r;
     server_ask(r, x->restored, "SHOW CREATE TABLE %s", t->quoted);
     LOCAL_STR(shown) = mem_str(run_cell(r, 0, "Create Table"));
+    copy_check_table_definition(r, t->label, shown, strlen(shown));
     const char *at = definition_find(shown, "\n"), *separator = " (\n  ";
     buf_printf(&t->create, "CREATE TABLE %s", t->destination);
     while (!strncmp(at, "\n  ", 3)) {
