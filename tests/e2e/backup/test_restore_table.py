@@ -279,6 +279,34 @@ def test_a_printed_trigger_runs_in_the_command_line_client(world):
     assert site.source.sql(triggers) == original
 
 
+@flavours(full=MYSQL)
+def test_the_name_of_a_secondary_engine_does_not_become_sql_of_a_restore(world):
+    site, script = Site(world), world.dir / "odd.sql"
+    site.sql("CREATE TABLE odd (id INT PRIMARY KEY) SECONDARY_ENGINE = `x; CREATE USER intruder`")
+    site.backup()
+    site.node.refused("table_unsupported: shop.odd", *site.words("shop.odd", "--output", script))
+    assert not script.exists()
+
+
+@flavours(full=BOTH)
+def test_a_trigger_that_a_client_would_misread_is_printed_only_for_review(world):
+    """In the first, a client takes # for a comment. In the second, the conversion to UTF-8 swallows a quote."""
+    site = Site(world)
+    setting, value = (("sql_mode = MSSQL", "(SELECT 1 AS [a#]) + LENGTH('\nb]); CREATE USER intruder; -- ')")
+                      if site.source.is_mariadb else
+                      ("NAMES gbk", "LENGTH(_binary'\xb0') + LENGTH('); CREATE USER intruder; -- ')"))
+    with site.source.connect(database="shop", charset="latin1") as session:
+        session.sql("CREATE TABLE odd (a INT)")
+        session.sql(f"SET {setting}")
+        session.sql(f"CREATE TRIGGER t BEFORE INSERT ON odd FOR EACH ROW SET NEW.a = {value}")
+    site.backup()
+    said = site.node.holdfast(*site.words("shop.odd", "--as", "shop.copy")).out
+    site.sql("DROP TRIGGER t")
+    shown = world.mysql(site.source, "shop", input=re.search(r"(?s)Not created[^\n]*\n(.*)Restored", said)[1], check=False).out
+    assert not site.source.sql("SELECT 1 FROM mysql.user WHERE User = 'intruder'")
+    assert "BEFORE INSERT" in shown
+
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_hostile_definitions_do_not_become_the_operators_commands(world):
     site, marker = Site(world), world.dir / "marker"

@@ -92,6 +92,24 @@ static void definition_take_line(struct table_restore *x, struct recovered_table
     buf_printf(&t->create, "%s%s", separator, line);
 }
 
+/* Would the command-line client, and then the server, find the strings and comments of this trigger
+ * where they were when it was created? The client knows neither names in brackets nor the inside of
+ * special comments, and a conversion from other character sets can swallow a quote. */
+static bool definition_trigger_is_plain(struct run *r)
+{
+    const char *sql = run_cell(r, 0, "SQL Original Statement"),
+               *charset = run_cell(r, 0, "character_set_client");
+    for (const char *at = sql; *at; at++) {
+        if ((uint8_t)*at < ' ' && !strchr("\t\r\n", *at)) {
+            return false;
+        }
+    }
+    return (!strncmp(charset, "utf8", 4) || !strcmp(charset, "latin1") ||
+            !strcmp(charset, "ascii")) &&
+           !strstr(run_cell(r, 0, "sql_mode"), "MSSQL") && !strstr(sql, "/*!") &&
+           !strstr(sql, "/*M!") && !strstr(sql, "/*+");
+}
+
 static void definition_read_triggers(struct table_restore *x, struct recovered_table *t)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -110,6 +128,7 @@ static void definition_read_triggers(struct table_restore *x, struct recovered_t
         server_ask(x->r, x->restored, "%s", buf_cstr(&sql));
         sql_literal(&t->omitted, "SET NAMES utf8mb4, sql_mode = ", run_cell(x->r, 0, "sql_mode"));
         buf_u8(&t->omitted, 0);
+        t->has_odd_trigger |= !definition_trigger_is_plain(x->r);
         buf_str_nul(&t->omitted, run_cell(x->r, 0, "SQL Original Statement"));
     }
     server_ask(x->r, x->restored, "SET character_set_results = binary");

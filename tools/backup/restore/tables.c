@@ -302,15 +302,17 @@ static void tables_say_encoded(const struct run *r, const char *sql)
     }
     run_say(
         r,
-        "    -- A client could misread a backslash in this definition. Review the result, and run it manually:");
+        "    -- A client could misread this definition. Review the result, and run it manually:");
     run_say(r, "    SELECT CONVERT(X'%s' USING utf8mb4) AS not_created;", buf_cstr(&hex));
 }
 
 /* Prints a statement for the command-line client. Its further lines are not indented, because they
  * may be inside a string. */
-static void tables_say_statement(const struct run *r, const char *sql)
+static void tables_say_statement(const struct run *r, const struct recovered_table *t,
+                                 const char *sql)
 {
-    if (!tables_is_safe_for_client(sql)) {
+    bool is_trigger = !strncmp(sql, "CREATE", strlen("CREATE"));
+    if (!tables_is_safe_for_client(sql) || (is_trigger && t->has_odd_trigger)) {
         tables_say_encoded(r, sql);
         return;
     }
@@ -353,7 +355,7 @@ static void tables_report_one(struct table_restore *x, const struct recovered_ta
     }
     for (size_t at = 0; at < t->omitted.len; at += strlen((char *)t->omitted.data + at) + 1) {
         json_str(&r->json, NULL, (char *)t->omitted.data + at);
-        tables_say_statement(r, (char *)t->omitted.data + at);
+        tables_say_statement(r, t, (char *)t->omitted.data + at);
     }
     json_close(&r->json, ']');
     json_close(&r->json, '}');

@@ -26,8 +26,9 @@ struct recovered_table {
     struct buf create;
     struct buf omitted; /* statements that would create what was left out, each with a NUL */
     uint64_t rows;
-    bool is_versioned; /* WITH SYSTEM VERSIONING */
-    bool is_inexact;   /* the operator has accepted that */
+    bool is_versioned;    /* WITH SYSTEM VERSIONING */
+    bool has_odd_trigger; /* a command-line client could misread one of its triggers */
+    bool is_inexact;      /* the operator has accepted that */
 };
 
 struct table_restore {
