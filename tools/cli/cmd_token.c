@@ -45,8 +45,9 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
 {
     const char *unit = wish->lifetime[strspn(wish->lifetime, "0123456789")] ? "" : "s";
     if (wish->kind == TOKEN_FOR_NODE) {
-        buf_printf(&cli->out, "On the other machines run: holdfast join %s %s\n", made->member,
-                   made->text);
+        /* Other local users can read a command line, and this token admits them as a node. */
+        buf_printf(&cli->out, "On the other machines run: holdfast join %s\n", made->member);
+        buf_printf(&cli->out, "It asks for this token: %s\n", made->text);
     } else {
         buf_printf(&cli->out, "On each database machine run: holdfast %s install %s\n",
                    TOKEN_KIND_NAMES[wish->kind], made->text);

@@ -49,7 +49,7 @@ class Person:
         status, screen = type_at_terminal(self.world, "nsenter", f"--target={machine.first}", "--all", "env", "-i", PATH,
                                           "sh", line=f"cd /root; {line.replace('TOKEN', self.token or '')}")
         assert status == 0, f"{line}\n{screen}\n{machine.journal()}"
-        if token := re.search(r"holdfast (?:join \S+|gate install) ([0-9a-f]{32}\S*)", screen):
+        if token := re.search(r"holdfast gate install ([0-9a-f]{32}\S*)", screen):
             self.token = token[1]
         return screen
 

@@ -7,7 +7,7 @@ import pytest
 
 from harness import printed, printed_file, substitute, wait_until
 from harness.machine import PATH, Machine
-from harness.pages import ANSWERS
+from harness.pages import answer_at
 
 PROMPT = r"\[status (\d+)\]\Z"
 
@@ -30,9 +30,7 @@ class Shell:
         screen = ""
         while not re.search(PROMPT, screen):
             screen += self.keys.read(65536).decode(errors="replace").replace("\r", "")
-            for question, answer in ANSWERS.items():
-                if re.search(question, screen[-200:]):
-                    self.keys.write(f"{answer}\n".encode())
+            self.keys.write(answer_at(self.world, screen))
         print(screen)
         return screen
 
@@ -42,7 +40,7 @@ class Shell:
             self.keys.write(f"{substitute(line, self.values)}\n".encode())
             screen = self.read()
             assert re.search(PROMPT, screen)[1] == "0", screen
-            for name, pattern in (("TOKEN", r"holdfast (?:join \S+|gate install) ([0-9a-f]{32}\S*)"),
+            for name, pattern in (("TOKEN", r"holdfast gate install ([0-9a-f]{32}\S*)"),
                                   ("GTID", r"(?m)^[\d-]+ [\d:]+ +(\d+-\d+-\d+) ")):
                 self.values |= {name: value for value in re.findall(pattern, screen)}
         return screen

@@ -22,6 +22,14 @@ PROGRAMS = (r"holdfastd?|tools/\S+|\.\./configure|make|mkdir|apt-get|systemctl|j
 ANSWERS = {r"(?i)password[^\n]*: \Z": PASSWORD, r"\[y/N\] \Z": "y", r"Type yes to continue: \Z": "yes"}
 
 
+def answer_at(world, screen):
+    """What a person types if the screen ends with a question. A token is the last that any terminal has shown."""
+    if tokens := re.findall(r"this token: (\w+)\n", screen):
+        world.token = tokens[-1]
+    answers = {**ANSWERS, r"Token: \Z": world.token}
+    return "".join(f"{answer}\n" for question, answer in answers.items() if re.search(question, screen[-200:])).encode()
+
+
 def commands_in(text):
     """The commands in the code blocks of Markdown, without their comments. Output and syntax are left out."""
     commands = []
@@ -78,9 +86,7 @@ def type_at_terminal(world, *argv, line):
     with open(terminal, "r+b", buffering=0) as keys, contextlib.suppress(OSError):  # the command has ended
         while data := keys.read(65536):
             screen += data.decode(errors="replace").replace("\r", "")
-            for question, answer in ANSWERS.items():
-                if re.search(question, screen[-200:]):
-                    keys.write(f"{answer}\n".encode())
+            keys.write(answer_at(world, screen))
     print(screen[-4000:])
     return process.wait(), screen
 

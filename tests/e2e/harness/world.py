@@ -52,6 +52,7 @@ class World:
         self.flavour, self.quiet = flavour, quiet
         self.server_options = LEAN if lean else [NO_BLOCKED_HOSTS]
         self.volumes = None  # see Volumes
+        self.token = ""  # the last token for nodes that a terminal has shown
         self.gates_verify = False  # the gates know the nodes' certificates, and keep that list current
         self.dir = Path(tempfile.mkdtemp(prefix="hf-e2e.", dir=scratch_parent(on_disk)))  # short, for Unix sockets
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"

@@ -133,7 +133,7 @@ def test_three_commands_make_a_cluster(world):
     one, two, three = map(world.host, (1, 2, 3))
     printed = one.holdfast("init", "--name", "shop", "--address", f"{one.address}:4400", "--client-port", "3400",
                            "--site", "a").out
-    member, token = re.search(r"^On the other machines run: holdfast join (\S+) ([0-9a-f]{32})$", printed, re.M).groups()
+    member, token = re.search(r"(?m)holdfast join (\S+)\n.*: ([0-9a-f]{32})$", printed).groups()
     second = two.json("join", member, token, "--address", two.address, "--site", "b")
     third = three.json("join", second["member_address"], "--address", three.address, "--site", "c", input=token)
 

@@ -65,8 +65,6 @@ class Shop:
         program = shlex.join(map(str, self.nodes[on].command()))
         ended, screen = type_at_terminal(self.world, "bash", line=f'holdfast() {{ {program} "$@"; }}; {line}')
         assert ended == status, f"{line} ended with status {ended}:\n{screen}"
-        if token := re.search(r"holdfast join \S+ (\S+)", screen):
-            self.values["TOKEN"] = token[1]
         return screen
 
     def follow(self, commands, **values):
