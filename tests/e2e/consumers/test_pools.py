@@ -1,26 +1,29 @@
-"""The connection pools of Java and Go applications, behind the generated HAProxy configuration."""
+"""The connection pools of Java and Go applications, behind the generated HAProxy configuration.
+
+Each driver has its own run. All together saturate two cores, and a saturated pool gets many errors.
+"""
 import pytest
 
-from harness import BOTH, Haproxy, Pool, Unattended, flavours, limit, now, printed_file
+from harness import BOTH, MYSQL, Haproxy, Pool, Unattended, flavours, limit, now, printed_file
 from harness.programs import E2E, need_go_program, need_maven
 
 from .inventory import java
 
 PROGRAMS = E2E / "consumers/programs"
 
+pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(900)]
 
-@flavours(full=BOTH)
-@pytest.mark.alone
-@pytest.mark.background
-@pytest.mark.timeout(900)
-def test_twenty_switchovers_lose_no_commit_and_cause_few_errors(world):
+
+def hikari(driver):
     jars = need_maven("pool", "com.zaxxer:HikariCP:7.1.0", "com.mysql:mysql-connector-j:26.10.0",
                       "org.mariadb.jdbc:mariadb-java-client:3.5.11")
-    programs = {"go-sql-driver": [need_go_program(PROGRAMS / "pool.go", "github.com/go-sql-driver/mysql@v1.11.0")]}
     option = printed_file("failover.md", "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0").strip()
-    for driver in ["mariadb"] if world.flavour.startswith("mariadb") else ["mariadb", "mysql"]:
-        programs[f"jdbc:{driver} at its defaults"] = java(jars, PROGRAMS / "Pool.java", driver)
-        programs[f"jdbc:{driver}"] = java(jars, option, PROGRAMS / "Pool.java", driver)
+    return {f"jdbc:{driver} at its defaults": java(jars, PROGRAMS / "Pool.java", driver),
+            f"jdbc:{driver}": java(jars, option, PROGRAMS / "Pool.java", driver)}
+
+
+def check_twenty_switchovers(world, programs):
+    """No commit is lost, and the pools get few errors."""
     topology = Unattended(world, http="tls")
     port = Haproxy(world, topology).writers.number
     pools = {name: Pool(world, port, program=program) for name, program in programs.items()}
@@ -40,3 +43,19 @@ def test_twenty_switchovers_lose_no_commit_and_cause_few_errors(world):
     for name, pool in pools.items():
         # At its defaults, HikariCP can hand out each of its ten closed connections once.
         assert len(pool.errors(began)) <= (20 * 10 if "defaults" in name else 20) and pool.pause(began) < limit(3)
+
+
+@flavours(full=BOTH)
+def test_switchovers_with_go(world):
+    program = need_go_program(PROGRAMS / "pool.go", "github.com/go-sql-driver/mysql@v1.11.0")
+    check_twenty_switchovers(world, {"go-sql-driver": [program]})
+
+
+@flavours(full=BOTH)
+def test_switchovers_with_the_java_connector_of_mariadb(world):
+    check_twenty_switchovers(world, hikari("mariadb"))
+
+
+@flavours(full=MYSQL)
+def test_switchovers_with_the_java_connector_of_mysql(world):
+    check_twenty_switchovers(world, hikari("mysql"))
