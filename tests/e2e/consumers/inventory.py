@@ -26,7 +26,7 @@ def add_reader_account(cluster, source, host="127.0.0.1"):
 
 
 class Inventory:
-    def __init__(self, topology, rows=2000):
+    def __init__(self, topology, rows=2000, reader_host="127.0.0.1"):
         self.topology, self.world, self.rows = topology, topology.world, rows
         self.ids, self.commits, self.stopping = itertools.count(1), 0, threading.Event()
         self.threads = []
@@ -36,7 +36,7 @@ class Inventory:
             "CREATE TABLE customers (id INT PRIMARY KEY, name VARCHAR(40) CHARACTER SET utf8mb4, visits INT, "
             "seen TIMESTAMP NULL); CREATE TABLE journal (id INT PRIMARY KEY); INSERT INTO customers VALUES " +
             ", ".join(f"({n}, 'Zoë {n}', 0, '2026-07-01 12:00:00')" for n in range(rows)), charset="utf8mb4")
-        add_reader_account(topology.cluster, topology.source)
+        add_reader_account(topology.cluster, topology.source, reader_host)
         for replica in set(topology.servers) - {topology.source}:
             replica.catch_up(topology.source)
 

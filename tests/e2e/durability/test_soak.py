@@ -66,7 +66,7 @@ class Application:
 
     def __init__(self, world, topology):
         place, self.topology = topology.power.network.place(), topology
-        self.inventory = Inventory(topology)
+        self.inventory = Inventory(topology, reader_host="10.77.%")
         topology.source.sql("CREATE TABLE inventory.commits LIKE hf_load.commits")
         topology.busy_schemas.append("inventory")
         self.haproxy = Haproxy(world, topology, place)
