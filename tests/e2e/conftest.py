@@ -1,6 +1,7 @@
 """Connects the harness to pytest: tiers, the fixture `world`, and the report of a failed test."""
 import contextlib
 import fcntl
+import gc
 import os
 import shutil
 import signal
@@ -180,7 +181,10 @@ def pytest_runtest_call(item):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
+    # Python 3.11.2 raises a SystemError, which ends the run, if a collection lets another thread into ast.parse.
+    gc.disable()
     report = (yield).get_result()
+    gc.enable()
     if report.failed and call.when != "teardown" and hasattr(item, "world"):
         item.world.keep = True
         report.sections += item.world.ends_of_logs()
