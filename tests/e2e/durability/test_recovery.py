@@ -178,7 +178,7 @@ def test_a_myisam_table_from_just_before_the_cut_prevents_the_recovery(world, ba
     world.run(*old.gate_command("override"))
     old.start()
     assert not mark_of(old).exists() and topology.record(old)["Data"] == "suspect"
-    holds_for(lambda: old.closed, 5)
+    holds_for(lambda: wait_until(lambda: [old.closed])[0], 5)  # the rejoin kills all sessions
 
 
 @flavours(full=MYSQL_8_4)
@@ -198,6 +198,7 @@ def test_a_missing_commit_before_innodbs_last_prevents_the_recovery(world):
 def test_a_server_with_a_commit_that_the_cluster_lacks_is_not_rebuilt(world):
     topology = Relaxed(world, backups=True, barrier=False)
     old = topology.source
+    old.guard().watcher.pause()  # without the cluster, it would soon make the server sync its commits again
     topology.power.cut(*topology.cluster)
     old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; INSERT INTO hf_load.a VALUES (1); FLUSH LOCAL ENGINE LOGS")
     topology.power.cut(old)
