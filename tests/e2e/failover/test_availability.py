@@ -354,6 +354,7 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
 
 # ---- candidates
 
+@pytest.mark.alone
 @pytest.mark.parametrize("statement", ["^STOP .* IO_THREAD", "^RESET .* ALL"], ids=["before_final", "after_final"])
 @flavours(full=BOTH)
 def test_the_disk_of_the_chosen_candidate_hangs(world, statement):
