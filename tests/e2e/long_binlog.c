@@ -83,10 +83,11 @@ int main(int argc, char **argv)
 
     char path[4096];
     snprintf(path, sizeof path, "%s/mysql-bin.index", argv[2]);
-    unsigned kept = argc == 7 ? (unsigned)atoi(argv[6]) : 0;
+    unsigned kept = argc == 7 ? (unsigned)strtoul(argv[6], NULL, 10) : 0;
     FILE *index = fopen(path, kept ? "a" : "w");
     need(index, "create the index");
-    for (unsigned n = kept + 1, files = kept + (unsigned)atoi(argv[3]); n <= files; n++) {
+    for (unsigned n = kept + 1, files = kept + (unsigned)strtoul(argv[3], NULL, 10); n <= files;
+         n++) {
         snprintf(path, sizeof path, "%s/mysql-bin.%06u", argv[2], n);
         fprintf(index, "%s\n", path);
         w.out = fopen(path, "wb");
