@@ -93,7 +93,7 @@ static void reached_visible_end(struct dump *d)
     }
 }
 
-/* Continues with the iterator of the next era. */
+/* Replaces the dump's iterator with `next`, which reads the binlog of the next era. */
 static void dump_read_from(struct dump *d, struct iterator *next)
 {
     iterator_close(d->iterator);

@@ -173,9 +173,9 @@ void dump_enter(struct dump *d, enum dump_phase next);
 /* Opens the iterator, and tells the replica where it begins. False: the dump has to wait, or is
  * over. */
 bool dump_open(struct dump *d);
-/* Does this error of the iterator only mean that dump_changed has to try again? While the archive
- * fails, a replica is kept waiting, because it would give up after a few errors. A search or a
- * non-blocking dump gets the error. */
+/* Returns true if the dump should wait after this error of its iterator, until dump_changed tries
+ * again. A replica waits while the archive fails, because it would stop after a few errors. A
+ * search or a non-blocking dump gets the error instead. */
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em);
 /* For a dump that waits for a file or position which does not exist yet. Before the first
  * heartbeat, puts the format description of another file, if this node has one. */

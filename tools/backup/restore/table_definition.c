@@ -92,9 +92,10 @@ static void definition_take_line(struct table_restore *x, struct recovered_table
     buf_printf(&t->create, "%s%s", separator, line);
 }
 
-/* Would the command-line client, and then the server, find the strings and comments of this trigger
- * where they were when it was created? The client knows neither names in brackets nor the inside of
- * special comments, and a conversion from other character sets can swallow a quote. */
+/* Returns true if the trigger in r->rows is safe to print for the command-line client. A part of
+ * its text could run as a separate statement if the client misreads where a string ends. That can
+ * happen with control characters, names in brackets (sql_mode MSSQL), executable comments and
+ * hints, or if the conversion from a character set such as gbk has removed a quote. */
 static bool definition_trigger_is_plain(struct run *r)
 {
     const char *sql = run_cell(r, 0, "SQL Original Statement"),

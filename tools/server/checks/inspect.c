@@ -1129,8 +1129,8 @@ static void ask_events(struct question *q)
     if (run_cell(q->r, 0, "Idle")[0]) {
         found(q, FOUND_idle_event, run_cell(q->r, 0, "Idle"));
     }
-    /* In managed mode, each source gets the value of the last one, whatever its option file says.
-     */
+    /* In managed mode, a new source takes event_scheduler from the previous source, and not from
+     * its option file. So a scheduler that is off would stay off. */
     if (q->in->policy.mode == MODE_MANAGED && !q->s->read_only &&
         value_is_yes(run_cell(q->r, 0, "Stopped"))) {
         found(q, FOUND_scheduler_off, "");
