@@ -312,6 +312,29 @@ def test_a_restore_goes_on_with_another_node(world):
     assert "; trying " in held.process.output and (orders(spare), shop.accounts()) == (5, [])
 
 
+@flavours(full=MYSQL)
+def test_a_restore_survives_a_status_whose_gtids_are_older_than_the_end_of_the_receiver(world):
+    """MySQL gives such an answer if the receiver gets its last transaction and stops during SHOW REPLICA STATUS."""
+    shop = Shop(world)
+    spare = shop.spare()
+    cable = world.cable(spare.server)
+    spare.address = cable.address
+    spare.restore("--until-gtid", shop.order())
+    point = ["--until-gtid", shop.order(3)]
+    shop.order()
+    held = Held(shop, spare, point)
+    wait_until(lambda: spare.server.replica_status()["Replica_IO_Running"] == "No")
+    stale = {**spare.server.rows("SHOW REPLICA STATUS")[0], "Retrieved_Gtid_Set": ""}
+    cells = ", ".join(f"CONVERT(X'{str(value).encode().hex()}' USING utf8mb4) AS {name}" for name, value in stale.items())
+    cable.replace(f"SELECT {cells}", matching="SHOW REPLICA STATUS")
+    later = cable.hold(2, matching="SHOW REPLICA STATUS")
+    wait_until(lambda: later.statement)
+    later.release()
+    held.release()
+    assert held.process.wait(120) == 0, held.process.output
+    assert orders(spare) == 4 and "; trying " not in held.process.output
+
+
 @flavours(full=MARIADB)
 def test_a_backup_whose_last_commit_is_not_in_the_log_is_refused(world):
     """Its server wrote higher numbers later, so by MariaDB's GTIDs the log seems to have that commit."""

@@ -47,6 +47,7 @@ class Spare:
             self.server.copy_data_from(copy_of)
             copy_of.start()
         self.server.start()
+        self.address = self.server.address  # which the command is given
         self.user = "ops" if copy_of else "restorer"  # the log may create `ops`
         if not copy_of:
             self.server.locally(f"CREATE USER restorer IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON *.* TO restorer")
@@ -67,7 +68,7 @@ class Spare:
     def command(self, *words):
         """Without a node, the command is given no way to reach one."""
         start = self.node.command() if self.node else [built("holdfast")]
-        return [*start, "restore", self.server.address, "--db-user", self.user, *words]
+        return [*start, "restore", self.address, "--db-user", self.user, *words]
 
     def restore(self, *words, **options):
         __tracebackhide__ = True

@@ -376,6 +376,13 @@ static void fail_to_apply(struct run *r, struct server *s)
     run_fail(r, ERROR_replication_stopped, MSG_CANNOT_APPLY, s->name, appliers_read_error(r, s));
 }
 
+/* The node disconnects the server at the recovery target. MySQL reads the received GTIDs before the
+ * state of the receiver, so the first answer that shows it stopped may lack the last ones. */
+static bool channel_look(struct run *r, struct server *s)
+{
+    return server_look(r, s) && (s->receives || server_look_at_replication(r, s));
+}
+
 static bool channel_await_point(struct restore *x, struct watch *w, const char *password)
 {
     struct run *r = x->r;
@@ -383,7 +390,7 @@ static bool channel_await_point(struct restore *x, struct watch *w, const char *
     uint64_t missing;
     w->began = w->connected_at = clock_seconds();
     w->unsent = UINT64_MAX;
-    while (server_look(r, s) &&
+    while (channel_look(r, s) &&
            (missing = channel_count_missing(x, s->applied ? s->applied : s->has))) {
         uint64_t unsent = watch_count_unsent(x);
         if (unsent < w->unsent) {
