@@ -42,8 +42,8 @@ def test_a_dead_source_is_replaced(world, topology):
 
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=NEWEST)
-def test_a_failover_takes_little_longer_than_failover_after(world, topology):
-    check_times("from SIGKILL to the next commit, with failover_after=3", kill_sources(world, topology, 3), median=6)
+def test_a_source_that_stays_dead_is_replaced_within_a_second(world, topology):
+    check_times("from SIGKILL to the next commit", kill_sources(world, topology, 3), median=1)
 
 
 @pytest.mark.background
