@@ -120,7 +120,7 @@ static void statements(int fd, struct wire *w)
         buf_str(&sql, ", GTID_SUBSET(@a, '')");
     }
     bool ok = set_variable(fd, w);
-    for (int i = 0; ok && !is_over(); i++) {
+    while (ok && !is_over()) {
         command_put_query(w, CAPS_CLIENT, buf_cstr(&sql), sql.len);
         ok = raw_push(fd, w);
         struck++;
