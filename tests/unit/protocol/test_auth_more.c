@@ -56,7 +56,7 @@ static void ed25519_signatures(void)
 static void ed25519_is_ed25519(void)
 {
     static const char seed[] = "0123456789abcdefghijklmnopqrstuv";
-    uint8_t nonce[ED25519_NONCE] = "a nonce of thirty-two bytes ....";
+    const uint8_t nonce[ED25519_NONCE + 1] = "a nonce of thirty-two bytes ....";
     uint8_t ours[ED25519_SIZE];
     uint8_t theirs[ED25519_SIZE];
     size_t n = sizeof(theirs);
@@ -65,7 +65,7 @@ static void ed25519_is_ed25519(void)
     EVP_MD_CTX *md = EVP_MD_CTX_new();
     UNIT_REQUIRE(pkey && md);
     UNIT_INT(EVP_DigestSignInit(md, NULL, NULL, NULL, pkey), 1);
-    UNIT_INT(EVP_DigestSign(md, theirs, &n, nonce, sizeof(nonce)), 1);
+    UNIT_INT(EVP_DigestSign(md, theirs, &n, nonce, ED25519_NONCE), 1);
     UNIT_INT(ed25519_sign(seed, 32, nonce, ours), 0);
     UNIT_MEM(ours, theirs, sizeof(ours));
     EVP_MD_CTX_free(md);

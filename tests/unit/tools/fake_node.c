@@ -192,13 +192,13 @@ static void session(const struct server *s, int fd)
     struct server_auth_opts opts = {
         .version = "9.7.0-holdfast",
         .thread_id = 7,
-        .salt = "abcdefghijklmnopqrst",
         .tls = s->tls,
         .peer_host = "localhost",
         .is_local = !s->tcp,
         .admit_root = !s->tcp,
         .lookup = lookup,
     };
+    memcpy(opts.salt, "abcdefghijklmnopqrst", sizeof(opts.salt));
     struct wire *w = wire_new(1 << 20);
     struct server_auth *auth = server_auth_new(&opts);
     struct packet p;
