@@ -11,7 +11,7 @@ from harness.programs import E2E, need_maven
 
 from .inventory import ZONE, Consumer, Inventory, java
 
-VERSION, LOGGER = "3.7.1.Final", "org.slf4j:slf4j-simple:2.0.20"
+VERSION, LOGGER = "3.8.0.Final", "org.slf4j:slf4j-simple:2.0.20"
 
 
 def guide_properties(at, is_mariadb=False):
@@ -209,7 +209,7 @@ def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(worl
 @pytest.mark.timeout(900)
 def test_debezium_runs_in_kafka_connect(world):
     jars = need_maven("kafka", LOGGER, *(
-        f"org.apache.kafka:{part}:4.3.1" for part in ("kafka_2.13", "connect-runtime", "connect-file")))
+        f"org.apache.kafka:{part}:4.4.0" for part in ("kafka_2.13", "connect-runtime", "connect-file")))
     plugin = need_maven("debezium-plugin", f"io.debezium:debezium-connector-mysql:{VERSION}").removesuffix("/lib/*")
     topology = Topology(world, gates=True, config=ZONE).prepare()
     inventory = Inventory(topology).start()

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(900
 
 def hikari(driver):
     jars = need_maven("pool", "com.zaxxer:HikariCP:7.1.0", "com.mysql:mysql-connector-j:26.10.0",
-                      "org.mariadb.jdbc:mariadb-java-client:3.5.11")
+                      "org.mariadb.jdbc:mariadb-java-client:4.0.0")
     option = printed_file("failover.md", "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0").strip()
     return {f"jdbc:{driver} at its defaults": java(jars, PROGRAMS / "Pool.java", driver),
             f"jdbc:{driver}": java(jars, option, PROGRAMS / "Pool.java", driver)}

@@ -146,7 +146,7 @@ each_library = pytest.mark.parametrize("library", ["go-mysql", "python-mysql-rep
 def need_library(library):
     """Returns the command of a program that uses the library, and its environment."""
     if library == "go-mysql":
-        return [need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.16.0")], None
+        return [need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.17.1")], None
     return ["python3", PROGRAMS / "stream.py"], need_pypi("mysql-replication==1.0.17")
 
 
