@@ -130,8 +130,9 @@ class Soak:
         assert self.start_backup().wait(1800) == 0
         topology.set(f"backup_interval={int(minutes * 60 / BACKUPS)}")
         topology.set("verify_interval=60")
-        # A pass has to fit between two crashes of its server. At the default rate, 2 GB take twenty minutes.
-        topology.set(f"verify_rate={min(max(5, megabytes // 50), 100)}")
+        # A pass has to fit between two crashes of its server. At the default rate, 2 GB take twenty minutes,
+        # and even 200 MB take ten once the clients have written for an hour.
+        topology.set("verify_rate=40")
         cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--hold", "1d", input=PASSWORD)
         self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",
                                   "--format", "json", "log", "show", "--follow", "--since", "1d", "--wait", "10m",
