@@ -60,11 +60,18 @@ static inline enum page_mode page_mode(uint64_t state)
     return (enum page_mode)(uint32_t)state;
 }
 
-/* Returns a place in the binlog as one number. The name of a file ends with its number. */
+/* Returns a place in the binlog as one number. The name of a file ends with its number.
+ *
+ * strtoull() would bind the library to glibc 2.38 when it is built there, and a server that runs
+ * with an older one could not start. */
 static inline uint64_t page_position(const char *file, uint64_t offset)
 {
     const char *dot = strrchr(file, '.');
-    return (dot ? strtoull(dot + 1, NULL, 10) : 0) << PAGE_OFFSET_BITS | offset;
+    uint64_t number = 0;
+    for (const char *digit = dot ? dot + 1 : ""; *digit >= '0' && *digit <= '9'; digit++) {
+        number = number * 10 + (uint64_t)(*digit - '0');
+    }
+    return number << PAGE_OFFSET_BITS | offset;
 }
 
 /* A position has only the low bits of a large file number, so the comparison allows for a wrap. */

@@ -13,7 +13,8 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int rv = (int)syscall(SYS_clock_gettime, clock, now);
     if (!rv && clock == CLOCK_REALTIME && !strcmp(program_invocation_short_name, "holdfast")) {
-        now->tv_sec += strtol(getenv("WRONG_CLOCK"), NULL, 10);
+        /* strtol() may need a newer glibc than the one that an unpacked server runs with. */
+        now->tv_sec += (time_t)strtod(getenv("WRONG_CLOCK"), NULL);
     }
     return rv;
 }
