@@ -24,6 +24,10 @@ public class Pool {
     public static void main(String[] arguments) throws Exception {
         HikariDataSource pool = new HikariDataSource();
         pool.setJdbcUrl("jdbc:" + arguments[0] + "://127.0.0.1:" + arguments[1] + "/?allowPublicKeyRetrieval=true");
+        if (arguments[0].equals("mariadb")) {
+            // Since version 4.0, this driver demands a certificate that it can verify. The test servers have none.
+            pool.addDataSourceProperty("sslMode", "disable");
+        }
         pool.setUsername("app");
         pool.setPassword("secret");
         pool.getConnection().close();
