@@ -60,10 +60,11 @@ static inline enum page_mode page_mode(uint64_t state)
     return (enum page_mode)(uint32_t)state;
 }
 
-/* Returns a place in the binlog as one number. The name of a file ends with its number.
+/* Packs a binlog position into one integer: the file's number, such as 42 for "bin.000042", in the
+ * high bits, and the offset in the low bits.
  *
- * strtoull() would bind the library to glibc 2.38 when it is built there, and a server that runs
- * with an older one could not start. */
+ * The digits are parsed by hand. If the barrier called strtoull() and were built with glibc 2.38
+ * or later, a database server that uses an older glibc could not load it, and would not start. */
 static inline uint64_t page_position(const char *file, uint64_t offset)
 {
     const char *dot = strrchr(file, '.');

@@ -130,8 +130,8 @@ class Soak:
         assert self.start_backup().wait(1800) == 0
         topology.set(f"backup_interval={int(minutes * 60 / BACKUPS)}")
         topology.set("verify_interval=60")
-        # A pass has to fit between two crashes of its server. At the default rate, 2 GB take twenty minutes,
-        # and even 200 MB take ten once the clients have written for an hour.
+        # A rebuilt server must be verified within HEALING seconds. At the default rate, that takes twenty minutes
+        # for 2 GB, and has taken ten for 200 MB near the end of a run.
         topology.set("verify_rate=40")
         cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--hold", "1d", input=PASSWORD)
         self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",

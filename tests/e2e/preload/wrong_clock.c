@@ -13,7 +13,8 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int rv = (int)syscall(SYS_clock_gettime, clock, now);
     if (!rv && clock == CLOCK_REALTIME && !strcmp(program_invocation_short_name, "holdfast")) {
-        /* strtol() may need a newer glibc than the one that an unpacked server runs with. */
+        /* Test servers may load this library with an older glibc than it was built with. strtod()
+         * allows that, whereas strtol() has had a new symbol since glibc 2.38. */
         now->tv_sec += (time_t)strtod(getenv("WRONG_CLOCK"), NULL);
     }
     return rv;
