@@ -4,6 +4,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
 #include "protocol/binlog/gtid.h"
+#include "protocol/policy/barrier.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
 {
     const struct source_counters *n = &s->counters;
     if (s->has_barrier) {
+        loss->undecided = 0;
         loss->protected_once |= n->known;
         loss->yes_tx = n->known ? n->yes_tx : loss->yes_tx;
         loss->no_tx = n->known ? n->no_tx : loss->no_tx;
@@ -38,12 +40,18 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
         loss->no_tx = 0;
     }
     uint64_t more = n->no_tx - loss->no_tx;
+    bool off = s->streaming && !n->on && !s->read_only && s->streaming_s >= LOSS_GRACE_S;
+    bool has_lapsed = more || off || unprotected || loss->undecided;
+    if (!s->open && has_lapsed && s->awaits_proof && loss->undecided < BARRIER_PROOF_S) {
+        loss->undecided++;
+        return LOSS_UNDECIDED; /* the old counters stay, also for the next leader */
+    }
+    loss->undecided = 0;
     loss->yes_tx = n->yes_tx;
     loss->no_tx = n->no_tx;
-    bool off = s->streaming && !n->on && !s->read_only && s->streaming_s >= LOSS_GRACE_S;
     if (!s->open) {
         loss->lost = more;
-        return more || off || unprotected ? LOSS_BEGIN : LOSS_NONE;
+        return has_lapsed ? LOSS_BEGIN : LOSS_NONE;
     }
     loss->lost += more;
     return !more && n->on && s->streaming && s->caught_up ? LOSS_END : LOSS_NONE;

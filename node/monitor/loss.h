@@ -8,7 +8,8 @@
  * - The source's semi-sync is off while we stream, and it is writable. It counts nothing then.
  * - We receive a transaction that the source committed while its semi-sync was off.
  *
- * None of these matters while the source has a proven barrier.
+ * None of these matters while the source has a proven barrier. If its barrier is about to be
+ * tested, the window begins only when the proof has failed, or is overdue.
  *
  * Pure. Owner: node/monitor/monitor_alarms.c. */
 #ifndef HOLDFAST_NODE_MONITOR_LOSS_H
@@ -29,6 +30,7 @@ struct loss {
     uint64_t yes_tx, no_tx; /* commits with and without an ACK, at the last sample */
     /* Commits without an ACK since the open window began. */
     uint64_t lost;
+    unsigned undecided; /* samples in a row that have returned LOSS_UNDECIDED */
 };
 
 struct loss_sample {
@@ -40,12 +42,19 @@ struct loss_sample {
     bool expected;        /* the source was protected by a procedure, so semi-sync should be on */
     bool read_only;       /* the source takes no writes */
     bool has_barrier;     /* it is proven, so no commit has returned without the cluster */
+    bool awaits_proof;    /* the barrier is armed, and a probe is going to test it */
     bool open;            /* a loss window is open */
     /* we hold everything that the source has; only used while a window is open */
     bool caught_up;
 };
 
-enum loss_step { LOSS_NONE, LOSS_BEGIN, LOSS_END }; /* what happens to the loss window */
+/* What happens to the loss window. */
+enum loss_step {
+    LOSS_NONE,
+    LOSS_UNDECIDED, /* it would begin, but the barrier may have held those commits */
+    LOSS_BEGIN,
+    LOSS_END
+};
 
 enum loss_step loss_take(struct loss *loss, const struct loss_sample *s);
 

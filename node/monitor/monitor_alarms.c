@@ -296,6 +296,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
         .read_only = m->last.read_only,
         .has_barrier = monitor_has_proven_barrier(m),
+        .awaits_proof = monitor_awaits_proof(m),
         .open = open != NULL,
         .caught_up = caught_up && !monitor_returns_early(m) && !m->last.logs_nothing};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
@@ -317,6 +318,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         monitor_forget_window_target(m);
     }
     switch (step) {
+    case LOSS_UNDECIDED: break;
     case LOSS_BEGIN: begin_loss_window(m); break;
     case LOSS_END:
         end_loss_window(m, open);

@@ -150,6 +150,13 @@ bool monitor_has_proven_barrier(const struct monitor *m)
     return servers_source_has_barrier(cluster_state(m->cluster));
 }
 
+bool monitor_awaits_proof(const struct monitor *m)
+{
+    const struct state *state = cluster_state(m->cluster);
+    return servers_barrier(state, servers_source_id(state)).state == BARRIER_ARMED &&
+           monitor_get_proof(m).is_enabled;
+}
+
 /* Without a guard, a barrier that is really armed lets no probe return. So the test then shows
  * whether the server has been restarted or opened behind the cluster's back. */
 bool monitor_begin_barrier_test(struct monitor *m)

@@ -256,6 +256,7 @@ void monitor_forget_lock(struct monitor *m);
 
 void monitor_tend_barriers(void *monitor); /* each second, and when a guard has news */
 bool monitor_has_proven_barrier(const struct monitor *m);
+bool monitor_awaits_proof(const struct monitor *m); /* it is armed, and the probe is enabled */
 /* Both return false if this probe tests semi-sync instead. */
 bool monitor_begin_barrier_test(struct monitor *m);
 bool monitor_end_barrier_test(struct monitor *m, bool has_passed);

@@ -361,7 +361,6 @@ static struct problem *add_missing_barrier(struct problem_list *list, const char
 static void find_missing_barrier(const struct control *control, const char *address,
                                  struct problem_list *list)
 {
-    enum { OVERDUE_S = 15 }; /* a new source needs a few seconds for its proof */
     uint32_t source_id = servers_source_id(cluster_state(control->cluster));
     struct barrier_report b = monitor_get_barrier(control->monitor, source_id);
     struct proof_report proof = monitor_get_proof(control->monitor);
@@ -369,7 +368,7 @@ static void find_missing_barrier(const struct control *control, const char *addr
         verdict_advise_protect(
             add_missing_barrier(list, address, "an override or a release has lifted it"),
             "Protect the source again", address);
-    } else if (b.unproven_s < OVERDUE_S) {
+    } else if (b.unproven_s < BARRIER_PROOF_S) {
         return;
     } else if (cluster_level(control->cluster) < LEVEL_BARRIER) {
         add_missing_barrier(list, address, "a node still runs an older version")->action =

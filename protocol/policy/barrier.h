@@ -11,6 +11,8 @@
 #include "protocol/admin/feed.h"
 #include "protocol/policy/server_state.h"
 
+enum { BARRIER_PROOF_S = 15 }; /* the time that a new source has for its proof */
+
 /* Records store these numbers. */
 enum barrier_state {
     BARRIER_OFF,

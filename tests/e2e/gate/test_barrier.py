@@ -115,6 +115,39 @@ def test_a_lapse_of_semi_sync_opens_no_loss_window(world):
 
 
 @flavours(full=MARIADB)
+@pytest.mark.parametrize("proof", ["in_time", "overdue"])
+def test_a_query_timeout_before_the_proof_is_judged_by_that_proof(world, proof):
+    topology = proven(world)
+    cluster = topology.cluster
+
+    def loss_windows():
+        return [alarm for alarm in cluster.json("alarm", "list") if alarm["kind"] == "loss_window"]
+
+    topology.set("probe=off")
+    topology.switch(topology.heir)
+    source = topology.source
+    with source.connect() as blocker:
+        blocker.sql("LOCK TABLES mysql.gtid_slave_pos READ")  # the probe writes to this table
+        topology.set("probe=auto")
+        cluster.wait_variable("failover", "^ready")
+        for node in cluster:
+            node.pause()
+        commit = start_commit(world, source)
+        wait_until(lambda: source.semi_sync()["wait_sessions"] == 1)
+        source.kill_sessions("USER = 'app'", "QUERY")
+        wait_until(lambda: source.semi_sync()["no_tx"] == 1)
+        assert not commit.done()
+        for node in cluster:
+            node.resume()
+        commit.result(limit(10))
+        holds_for(lambda: cluster.variable("barrier") == "armed" and not loss_windows(), 3)
+        if proof == "overdue":
+            wait_until(loss_windows)
+    wait_barrier(cluster)
+    holds_for(lambda: len(loss_windows()) == (proof == "overdue"), 2)
+
+
+@flavours(full=MARIADB)
 def test_another_semi_sync_replica_does_not_prevent_a_failover(world):
     topology = proven(world)
     topology.load()

@@ -196,6 +196,7 @@ static void harm_server(struct service_server *s, const struct service_fault *f)
     case FAULT_CANDIDATE_SLOW: a->answer_delay = (100 * ENV_MS) << f->dice % 7; break;
     case FAULT_CANDIDATE_LAGS: a->apply_delay = (200 + f->dice % 2000) * ENV_MS; break;
     case FAULT_CANDIDATE_BUSY: a->applies_long = true; break;
+    case FAULT_QUERIES_KILLED: a->kills_waits = s->mysqld->has_library; break;
     default: break;
     }
 }
@@ -479,7 +480,7 @@ static enum fault_kind choose_kind(struct rng *rng, bool changes_source)
     if (!changes_source) {
         return rng_chance(rng, 12)
                    ? FAULT_JOB_FREEZES
-                   : (enum fault_kind)rng_between(rng, FAULT_UNUSED + 1, FAULT_KIND_COUNT - 1);
+                   : (enum fault_kind)rng_between(rng, FAULT_UNUSED + 1, FAULT_SWITCHOVER);
     }
     switch (rng_below(rng, 8)) {
     case 0: return FAULT_SWITCHOVER;

@@ -156,6 +156,7 @@ bool mysqld_commit(struct mysqld *m, struct thread *t)
         }
         source_pump_dumps(m->source->run);
     }
+    waits = waits && !m->ails.kills_waits;
     if ((waits && m->source->acked <= t->txn) || !commit_passes_barrier(m, t)) {
         return false;
     }

@@ -76,6 +76,7 @@ struct ailments {
     uint64_t answer_delay;     /* ns, for each statement of a client */
     bool is_mute;              /* it admits logins and sends heartbeats, but runs no statement */
     bool hangs_commits;        /* inside the server, although the volume is healthy */
+    bool kills_waits;          /* commits stop waiting for their ACKs, as after KILL in MariaDB */
     bool is_locked;            /* FLUSH TABLES WITH READ LOCK */
     bool writes_large;         /* a large transaction is being copied to the binlog */
     bool denies_link;          /* it refuses the login of the cluster's link */

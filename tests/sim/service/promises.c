@@ -6,6 +6,7 @@
  * - No failover is needless. One of the five causes has lasted for its time, and has still held
  *   about a second before the source change began.
  * - `failover: ready` is true, and a check does not judge a server by what it used to be.
+ * - No loss window is recorded, because no fault lets a commit return without the cluster.
  * - Abandoned statements do not pile up on the source.
  * - Once the faults have ended, all servers rejoin without an operator. */
 #include "tests/sim/service/service.h"
@@ -501,6 +502,15 @@ static bool cluster_is_whole(void)
     return sources == 1 && sim_now(service.sim) < committed_at + ENV_S && promises_is_ready();
 }
 
+static void check_alarms(const struct state *state)
+{
+    for (size_t i = 0; i < state->n_alarms; i++) {
+        if (state->alarms[i].kind == ALARM_LOSS_WINDOW) {
+            sim_fail(service.sim, "a false loss window: %.200s", state->alarms[i].text);
+        }
+    }
+}
+
 void promises_await_whole(unsigned seconds, const char *when)
 {
     uint64_t began_at = sim_now(service.sim);
@@ -517,4 +527,5 @@ void promises_await_whole(unsigned seconds, const char *when)
         }
         sim_run(service.sim, LOOK_MS * ENV_MS + ENV_MS);
     }
+    check_alarms(service_state());
 }

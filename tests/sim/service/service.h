@@ -52,7 +52,7 @@ enum fault_target {
 };
 
 /* The columns are the name, the target, and whether it always passes. Those up to SOURCE_NO_GUARD
- * can be the cause of a failover. */
+ * can be the cause of a failover. Those after SWITCHOVER occur only in stories. */
 /* clang-format off */
 #define FAULT_KINDS(X) \
     X(SOURCE_DIES, HITS_SOURCE, false) \
@@ -97,7 +97,8 @@ enum fault_target {
     X(JOB_FREEZES, HITS_OTHER, false) /* a source job */ \
     X(CHECK_FREEZES, HITS_OTHER, true) /* after it has read the list of servers */ \
     X(FLOOD, HITS_OTHER, false) /* a client takes all connections to the nodes that it can get */ \
-    X(SWITCHOVER, HITS_OTHER, false)
+    X(SWITCHOVER, HITS_OTHER, false) \
+    X(QUERIES_KILLED, HITS_CANDIDATE, true) /* if it has a barrier to hold their commits */
 /* clang-format on */
 
 enum fault_kind {

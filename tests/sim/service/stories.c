@@ -91,6 +91,7 @@ const struct story STORIES[] = {
     {"switchover_freezes", .faults = {{.kind = FAULT_SWITCHOVER}, {.kind = FAULT_JOB_FREEZES}}},
     {"source_dies_in_switchover", .faults = {{.kind = FAULT_SWITCHOVER}, {FAULT_SOURCE_DIES, AT_STEP(BEGUN)}}},
     {"heir_dies_in_switchover", .faults = {{.kind = FAULT_SWITCHOVER}, {FAULT_CANDIDATE_DIES, AT_STEP(FOLLOWING)}}},
+    {"queries_killed_before_proof", .faults = {{.kind = FAULT_SWITCHOVER}, {FAULT_QUERIES_KILLED, AT_STEP(FINAL), .duration = SECONDS(3)}}},
     {"late_check", {{FAULT_CANDIDATE_SUSPECT, .duration = SECONDS(8)},
                     {FAULT_CHECK_FREEZES, .delay = SECONDS(1), .duration = SECONDS(8)}}, .keeps_source = true},
     {.name = NULL}};

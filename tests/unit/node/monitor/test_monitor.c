@@ -468,9 +468,6 @@ static void status_off_is_a_window_too(void)
     UNIT_UINT(l.lost, 0);
 }
 
-/* A MariaDB source starts with semi-sync off, and it is switched on again before the next sample.
- * Its counters do not include the commits in between. So the node must notice them itself
- * (`unprotected`). */
 /* A new source may lose its semi-sync before the first sample. A read-only one commits nothing. */
 static void a_source_that_should_be_protected_is_watched_at_once(void)
 {
@@ -484,6 +481,9 @@ static void a_source_that_should_be_protected_is_watched_at_once(void)
     UNIT_INT(loss_take(&loss, &s), LOSS_BEGIN);
 }
 
+/* A MariaDB source starts with semi-sync off, and it is switched on again before the next sample.
+ * Its counters do not include the commits in between. So the node must notice them itself
+ * (`unprotected`). */
 static void what_came_while_semi_sync_was_off_is_a_window(void)
 {
     struct loss l = {0};
@@ -497,6 +497,53 @@ static void what_came_while_semi_sync_was_off_is_a_window(void)
     UNIT_INT(loss_take(&l, &s), LOSS_BEGIN);
     s.open = s.caught_up = true;
     UNIT_INT(loss_take(&l, &s), LOSS_END);
+}
+
+/* Two commits stop waiting for their ACKs before the barrier is proven. */
+static struct loss_sample lapse_before_the_proof(struct loss *l)
+{
+    struct loss_sample s = {
+        .counters = {.known = true, .on = true}, .streaming = true, .awaits_proof = true};
+    UNIT_INT(loss_take(l, &s), LOSS_NONE);
+    s.counters.no_tx = 2;
+    UNIT_INT(loss_take(l, &s), LOSS_UNDECIDED);
+    UNIT_UINT(loss_record(l, "db1:3306").counters.no_tx, 0);
+    return s;
+}
+
+static void a_proof_covers_the_lapse_before_it(void)
+{
+    struct loss l = {0};
+    struct loss_sample s = lapse_before_the_proof(&l);
+    s.awaits_proof = false;
+    s.has_barrier = true;
+    UNIT_INT(loss_take(&l, &s), LOSS_NONE);
+    s.has_barrier = false;
+    UNIT_INT(loss_take(&l, &s), LOSS_NONE);
+}
+
+static void a_lapse_is_a_window_if_the_proof_fails(void)
+{
+    struct loss l = {0};
+    struct loss_sample s = lapse_before_the_proof(&l);
+    s.awaits_proof = false;
+    UNIT_INT(loss_take(&l, &s), LOSS_BEGIN);
+    UNIT_UINT(l.lost, 2);
+}
+
+static void a_lapse_is_a_window_if_the_proof_is_overdue(void)
+{
+    struct loss l = {0};
+    struct loss_sample s = {.counters = {.known = true},
+                            .streaming = true,
+                            .streaming_s = LOSS_GRACE_S,
+                            .expected = true,
+                            .awaits_proof = true};
+    for (int i = 0; i < BARRIER_PROOF_S; i++) {
+        UNIT_INT(loss_take(&l, &s), LOSS_UNDECIDED);
+        s.counters.on = true; /* only the first sample has shown the lapse */
+    }
+    UNIT_INT(loss_take(&l, &s), LOSS_BEGIN);
 }
 
 static void expect_loss_text(const char *from, const char *to, enum flavour flavour, uint64_t lost,
@@ -1082,6 +1129,9 @@ UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
           UNIT_TEST(status_off_is_a_window_too),
           UNIT_TEST(a_source_that_should_be_protected_is_watched_at_once),
           UNIT_TEST(what_came_while_semi_sync_was_off_is_a_window),
+          UNIT_TEST(a_proof_covers_the_lapse_before_it),
+          UNIT_TEST(a_lapse_is_a_window_if_the_proof_fails),
+          UNIT_TEST(a_lapse_is_a_window_if_the_proof_is_overdue),
           UNIT_TEST(an_alarm_names_what_was_not_protected),
           UNIT_TEST(an_alarm_names_them_although_there_are_500_uuids),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
