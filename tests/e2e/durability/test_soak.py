@@ -145,6 +145,11 @@ class Soak:
         return self.world.start(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", *backup_words(server, *words),
                                 log="backups.log")
 
+    def run_backup_timers(self):
+        """Each backup host also fetches new certificates then, and replaces its password after a rotation."""
+        for server in self.topology.servers:
+            self.start_backup("--if-due", server=server).wait(1800)
+
     def rotation(self, secret):
         """Returns a fault that runs the command, and a function that repeats it if the other faults have ended it."""
         topology, commands, key = self.topology, [], self.world.dir / f"archive-{self.counts['rounds']}.key"
@@ -170,8 +175,7 @@ class Soak:
         wait_until(lambda: cluster.holdfast("member", "certificates", quiet=True).out.count("BEGIN CERTIFICATE") == 6)
         haproxy.reload()
         while command.running:
-            for server in self.topology.servers:
-                self.start_backup("--if-due", server=server).wait(1800)  # as their timers do
+            self.run_backup_timers()
         assert command.wait() == 0
         haproxy.reload()
 
@@ -265,6 +269,7 @@ class Soak:
         assert len({server.sql("CHECKSUM TABLE ballast.t", timeout=900)[0] for server in (*topology.servers, topology.twin)}) == 1
         self.backup.wait(1800)
         self.start_backup().wait(1800)
+        self.run_backup_timers()
         assert not list((self.world.dir / "staging").iterdir())
         topology.acknowledge_failovers()
         wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(HEALING))
