@@ -258,6 +258,7 @@ def uninstall(site):
 
 
 @pytest.mark.full
+@pytest.mark.alone
 @pytest.mark.timeout(900)
 def test_debians_mariadb_needs_nobody_after_a_crash_a_restart_or_a_power_cut(site):
     install(site)
