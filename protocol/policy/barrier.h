@@ -11,7 +11,9 @@
 #include "protocol/admin/feed.h"
 #include "protocol/policy/server_state.h"
 
-enum { BARRIER_PROOF_S = 15 }; /* the time that a new source has for its proof */
+/* If no probe has proven an armed barrier after this time, the leader reports that it is missing,
+ * and takes an earlier lapse of semi-sync for a loss window. */
+enum { BARRIER_PROOF_S = 15 };
 
 /* Records store these numbers. */
 enum barrier_state {
