@@ -15,6 +15,7 @@
 #include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/wire/command.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
@@ -236,8 +237,11 @@ static void feed_readable(void *owner, const uint8_t *data, size_t n)
             feed_take_report(f, m.report);
         }
     }
-    if (rv) {
-        feed_end(f, rv < 0 ? err_text(rv) : "it has sent an invalid message");
+    if (rv < 0) {
+        feed_end(f, err_text(rv));
+    } else if (rv) {
+        bool quits = p.len == 1 && packet_kind(&p) == COM_QUIT;
+        feed_end(f, quits ? "it has closed the connection" : "it has sent an invalid message");
     }
 }
 
