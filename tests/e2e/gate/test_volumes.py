@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from harness import BOTH, Unattended, Volumes, flavours, holds_for, wait_for, wait_until
+from harness import BOTH, MARIADB, Unattended, Volumes, flavours, holds_for, limit, now, wait_for, wait_until
 from harness.probe import wait_barrier
 from harness.process import children_of
 from harness.volumes import guard_report, keep_writing, wait_volume
@@ -83,6 +83,23 @@ def test_slow_syncs_are_a_steady_fault_unless_the_volume_is_busy(world):
     done.set()
     source.volumes.heal()
     wait_volume(cluster, source, "healthy")
+
+
+@pytest.mark.alone
+@flavours(full=MARIADB)
+def test_a_busy_volume_that_hangs_is_reported_as_soon_as_an_idle_one(world):
+    """The count for a failover begins only with this report."""
+    Volumes(world)
+    topology = Unattended(world)
+    topology.set("failover=off")
+    cluster, source = topology.cluster, topology.source
+    topology.load(source)
+    holds_for(lambda: guard_report(cluster, source)["Volume_health"] in ("untested", "healthy"), 8)
+    with source.volumes.freeze():
+        began = now()
+        wait_volume(cluster, source, "hung")
+        print(f"reported after {now() - began:.1f} s")
+        assert now() - began < limit(6)
 
 
 @flavours(full=BOTH)

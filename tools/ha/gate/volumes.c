@@ -266,10 +266,13 @@ static void volume_note_binlog_sync(struct volume_memory *m, struct volume_histo
     }
 }
 
-static struct volume_io volume_recent_io(const struct volume_history *h)
+/* A slow volume completes its I/O in bursts, so it needs all samples. On a volume that was prompt
+ * until now, the I/O from before a test began to hang would pass for overload. */
+static struct volume_io volume_recent_io(const struct volume_history *h, uint64_t took_ms)
 {
+    size_t samples = took_ms >= VOLUME_SLOW_MS ? IO_SAMPLES : VOLUME_HANG_MS / TEST_MS + 1;
     const struct io_sample *newest = h->io, *oldest = h->io;
-    while (oldest + 1 < h->io + IO_SAMPLES && oldest[1].at) {
+    while (oldest + 1 < h->io + samples && oldest[1].at) {
         oldest++;
     }
     return (struct volume_io){.ms = newest->at - oldest->at,
@@ -280,12 +283,12 @@ static struct volume_io volume_recent_io(const struct volume_history *h)
 
 static enum volume_health volume_judge(const struct volume_history *h, const struct volume_test *t)
 {
-    uint64_t began_at = t->began_at;
+    uint64_t began_at = t->began_at, took_ms = t->took_ms;
     return decide_volume_health(
         &(struct volume_facts){.outcome = t->outcome,
-                               .took_ms = t->took_ms,
+                               .took_ms = took_ms,
                                .running_ms = began_at ? monotonic_ms() - began_at : 0,
-                               .io = volume_recent_io(h)});
+                               .io = volume_recent_io(h, took_ms)});
 }
 
 void volumes_judge(struct volume_memory *m, struct volume_history histories[VOLUME_USES],
