@@ -1,5 +1,6 @@
 """Managed mode as an application sees it, under random faults: crashes, power cuts, partitions, faults that last,
-switchovers and rotations of the secrets, all during DDL.
+switchovers and rotations of the secrets, all during DDL. The exception is a power cut on MariaDB, because DDL can then
+damage a server so that it needs an operator (docs/limits.md#replica-repair).
 
 Everything is on: archive, backups, verification, rebuilds, and on MySQL durability=cluster. A pool with a query
 timeout writes through the generated HAProxy configuration, and pauses only when memory is measured. Debezium and
@@ -30,7 +31,7 @@ from harness.footprint import own_memory
 from harness.haproxy import Haproxy
 from harness.ledger import OK, Load, ids_on
 from harness.programs import built
-from harness.relaxed import Powered, Relaxed
+from harness.relaxed import DdlLoad, Powered, Relaxed
 
 pytestmark = [pytest.mark.background, pytest.mark.on_disk]  # MySQL needs about 30 GB
 
@@ -208,14 +209,21 @@ class Soak:
 
         began = now()
         alter_schema(application.inventory, number)
+        has_ddl = self.world.flavour != MARIADB or not set(kinds) & set(Faults.POWER_KINDS)
+        if not has_ddl:
+            for replica in topology.heir, topology.third:
+                replica.catch_up(topology.source)
+            topology.power.sync()
+        self.counts.update(["rounds with DDL"] * has_ddl)
         topology.loads.append(BallastLoad(topology.ledger, topology.servers, clients=1, pause=0.05, timeout=2))
-        topology.work()
-        ddl = topology.loads[-1]
+        topology.work(has_ddl)
+        storms = [load for load in topology.loads if isinstance(load, DdlLoad)]
         self.faults.play_round(dice, kinds)
         healed = now()
         topology.wait_writes()
         application.pool.wait_commits(seconds=limit(60))
-        ddl.pause = 1  # the storm was for the faults to hit
+        for storm in storms:
+            storm.pause = 1  # it was for the faults to hit
         topology.wait_whole(seconds=HEALING)
         self.healings.append(now() - healed)
         finish()
