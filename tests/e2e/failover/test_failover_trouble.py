@@ -262,7 +262,7 @@ def test_an_event_that_has_run_or_was_disabled_since_the_last_check_is_not_enabl
     cluster, old = world.cluster(), world.server("db1")
     old.add_admin("ops")
     old.add_user("repl")
-    cluster.holdfast("source", "protect", old.address, "--db-user", "ops")
+    cluster.holdfast("source", "protect", old.address, "--db-user", "ops", "--no-account")
     new = world.server("db2", config="read_only = ON\nevent_scheduler = OFF")
     new.replicate_from(old, tls=False)
     old.sql("""SET GLOBAL event_scheduler = ON; CREATE DATABASE shop; USE shop; CREATE TABLE bonus (id SERIAL);
