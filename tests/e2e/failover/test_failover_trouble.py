@@ -419,9 +419,12 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
 
 @flavours(full=MARIADB)
 def test_an_old_source_with_hung_commits_can_be_checked(world, protected):
-    """The commits keep MariaDB from listing its binlog files."""
+    """The commits keep MariaDB from listing its binlog files. The command refuses a server that waits without any
+    semi-sync replica, so a stopped node has to stay connected."""
     old = protected.source
     world.load(old, clients=8, pause=0.01, timeout=300)
+    protected.cluster.leader().pause()
+    protected.cluster.leader()
     protected.ops("failover", protected.heir, "--force")
     wait_until(old.waiting_commits)
     time.sleep(1)  # until all clients are blocked
