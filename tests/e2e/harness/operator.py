@@ -78,6 +78,8 @@ class Operator:
         refusal = self.run(words)
         if "give --yes" in refusal and "--yes" not in words:
             self.obey([*words, "--yes"], problems)
+        elif "give --assume never-released" in refusal and "--assume" not in words:
+            self.obey([*words, "--assume", "never-released"], problems)  # this operator never ends a commit's wait
         elif "give --accept-data-loss" in refusal and "--accept-data-loss" not in words:
             assert words[0] != "failover" or any(problem["kind"] == "loss_window" for problem in problems), \
                 f"a failover is refused although no loss window is reported: {refusal}"
