@@ -68,6 +68,7 @@ def nobody_is_paged(topology):
 
 # ---- failovers
 
+@pytest.mark.alone
 @flavours(full=MARIADB, soak=MYSQL)
 def test_every_automatic_failover_is_reported_although_it_heals_at_once(world):
     topology = busy(world, pager=True)
