@@ -400,7 +400,8 @@ def test_the_way_back_works_with_any_server_id(world):
     """MySQL answers a login to an unknown account with one of several errors, depending on the account's name."""
     shop = Shop(world)
     [replica] = shop.replicas
-    shop.protect()
+    # With the failover account, the leader would try to reconnect the replica under each of its former ids.
+    shop.cluster.holdfast(*shop.words("source", "protect", shop.source, "--no-account"))
     for server_id in range(2, 62):
         replica.sql(f"STOP REPLICA; SET GLOBAL server_id = {server_id}; START REPLICA")
         shop.move(replica, "--no-account")
