@@ -137,9 +137,10 @@ def test_the_journal_has_a_failover_in_a_few_lines_and_the_end_of_each_verificat
     node.stop()
     node.wrapper = ["env", f"JOURNAL_STREAM={node.log.stat().st_dev}:{node.log.stat().st_ino}"]
     node.start()
-    wait_until(lambda: cluster.holdfast("member", "lead", node.id))
     topology.set("verify_interval=1")
-    wait_until(lambda: f"a pass has ended server={topology.heir.address} result=verified" in node.log_text())
+    # A node that has just started hands the leadership back if it has not heard from the source yet.
+    wait_until(lambda: (cluster.leader() is node or cluster.holdfast("member", "lead", node.id)) and
+               f"a pass has ended server={topology.heir.address} result=verified" in node.log_text())
     topology.set("verify_rate=0")
     topology.wait_whole()
     before = len(node.log_text())
