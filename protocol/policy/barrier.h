@@ -11,8 +11,9 @@
 #include "protocol/admin/feed.h"
 #include "protocol/policy/server_state.h"
 
-/* If no probe has proven an armed barrier after this time, the leader reports that it is missing,
- * and takes an earlier lapse of semi-sync for a loss window. */
+/* After a barrier is armed, a probe has this many seconds to prove that it holds commits. Without
+ * that proof, the leader reports the problem no_barrier. If semi-sync has released a commit without
+ * an ACK in the meantime, the leader also records a loss window. */
 enum { BARRIER_PROOF_S = 15 };
 
 /* Records store these numbers. */

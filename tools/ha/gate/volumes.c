@@ -266,8 +266,9 @@ static void volume_note_binlog_sync(struct volume_memory *m, struct volume_histo
     }
 }
 
-/* A slow volume completes its I/O in bursts, so it needs all samples. On a volume that was prompt
- * until now, the I/O from before a test began to hang would pass for overload. */
+/* Returns the I/O that a volume has completed recently. `took_ms` is the duration of the last test
+ * write. If that was slow, the I/O may come in bursts, so all samples count. Otherwise only the
+ * last VOLUME_HANG_MS count, because older I/O would make a volume that has just hung look busy. */
 static struct volume_io volume_recent_io(const struct volume_history *h, uint64_t took_ms)
 {
     size_t samples = took_ms >= VOLUME_SLOW_MS ? IO_SAMPLES : VOLUME_HANG_MS / TEST_MS + 1;
