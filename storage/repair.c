@@ -117,14 +117,16 @@ static void repair_drop_patches(struct repair *r)
     r->n_patches = 0;
 }
 
-/* Nothing is synced, and errors are ignored: without a valid bookmark, some files are only checked
- * earlier than necessary. */
+/* Nothing is synced, and an error is only logged: without a valid bookmark, some files are only
+ * checked earlier than necessary. */
 static void repair_write_bookmark(struct repair *r)
 {
     LOCAL_FILE(file);
     LOCAL_STR(name) = mem_printf("%" PRIu64 "/%s", r->file.era, r->file.name);
-    if (!env_open(r->env, r->bookmark, ENV_WRITE | ENV_CREATE, &file, NULL)) {
-        (void)env_pwrite(file, name, strlen(name) + 1, 0, NULL);
+    struct errmsg em;
+    if (env_open(r->env, r->bookmark, ENV_WRITE | ENV_CREATE, &file, &em) ||
+        env_pwrite(file, name, strlen(name) + 1, 0, &em)) {
+        env_log(r->env, ENV_WARN, "storage: cannot record how far the scrub has come: %s", em.text);
     }
 }
 
@@ -206,11 +208,15 @@ void repair_take(struct repair *r, const uint8_t *piece)
 void repair_keep_bookmark(struct repair *r, const char *data_dir, struct repair_file *last)
 {
     LOCAL_BUF(text, 2 * FILELIST_NAME_SIZE);
+    struct errmsg em;
     r->bookmark = mem_printf("%s/scrub", data_dir);
     *last = (struct repair_file){.era = 0};
-    if (!env_read_file(r->loop, r->bookmark, &text, NULL)) {
+    int rv = env_read_file(r->loop, r->bookmark, &text, &em);
+    if (!rv) {
         snprintf(last->name, sizeof last->name, "%s",
                  store_split_name(buf_cstr(&text), &last->era));
+    } else if (rv != E_NOTFOUND) {
+        env_log(r->loop, ENV_WARN, "storage: the scrub begins at the first file: %s", em.text);
     }
 }
 
