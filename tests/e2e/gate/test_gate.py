@@ -211,14 +211,16 @@ def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
 # ---- the source comes back
 
 def crash_and_recover_slowly(topology):
-    """The source's gate asks before a failover can begin. Then its process stands still."""
-    source = topology.source
+    """The source's gate asks before a failover can begin. Then its process stops itself. A signal from the test could
+    come too late, when the server has already recovered."""
+    source, wrapper = topology.source, topology.source.wrapper
     topology.wait_failover_ready()
     topology.set("failover=off")
     source.kill()
+    source.wrapper = [*wrapper, "sh", "-c", 'kill -STOP $$; exec "$@"', "sh"]
     source.start(wait=False)
-    wait_until(lambda: source.database() is not source.process)
-    source.pause()
+    source.wrapper = wrapper
+    wait_until(lambda: source.database().paused)
     topology.set("failover=auto")
 
 

@@ -105,9 +105,13 @@ class Child:
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, number)
 
+    @property
+    def paused(self):
+        return "State:\tT" in Path(f"/proc/{self.pid}/status").read_text()
+
     def pause(self):
         self.signal(signal.SIGSTOP)
-        wait_until(lambda: "State:\tT" in Path(f"/proc/{self.pid}/status").read_text(), 10)
+        wait_until(lambda: self.paused, 10)
 
     def resume(self):
         self.signal(signal.SIGCONT)
