@@ -8,6 +8,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
                      flavours, holds_for, limit, now, wait_for, wait_until)
+from harness.probe import semi_sync_dump
 from failover.test_auto_failover import pause_guard
 from failover.test_checks import acknowledge_commits_of, count, insert
 
@@ -420,14 +421,14 @@ def test_a_candidate_that_cannot_reach_its_node_catches_up_from_another(world):
 @flavours(full=MARIADB)
 def test_an_old_source_with_hung_commits_can_be_checked(world, protected):
     """The commits keep MariaDB from listing its binlog files. The command refuses a server that waits without any
-    semi-sync replica, so a stopped node has to stay connected."""
+    semi-sync replica, so one is connected that acknowledges nothing."""
     old = protected.source
     world.load(old, clients=8, pause=0.01, timeout=300)
-    protected.cluster.leader().pause()
-    protected.cluster.leader()
     protected.ops("failover", protected.heir, "--force")
     wait_until(old.waiting_commits)
     time.sleep(1)  # until all clients are blocked
-    result = protected.ops("check", old, check=False)
+    with semi_sync_dump(old, position=4):
+        result = protected.ops("check", old, check=False)
+        assert old.waiting_commits()
     assert result.status in (0, 1) and old.address in result.out
     old.kill()

@@ -44,21 +44,28 @@ def wait_barrier(cluster, state="proven"):
     cluster.wait_variable("barrier", f"^{state}$")
 
 
-def act_as_semi_sync_replica(source, acknowledges_later_file):
-    """Requests a dump from the end of the binlog, which counts as an ACK, and disconnects."""
+@contextlib.contextmanager
+def semi_sync_dump(source, position=None):
+    """Requests the newest binlog file from `position`, by default its end. That counts as an ACK up to there."""
     file = source.binlogs()[-1]  # a statement would wait behind the commits
-    file, position = file.name, file.stat().st_size
+    file, position = file.name, position or file.stat().st_size
     with source.connect() as session:
         session.sql("SET @rpl_semi_sync_slave = 1, @rpl_semi_sync_replica = 1, @mariadb_slave_capability = 4, "
                     "@master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', "
                     "@master_heartbeat_period = 100000000")
         session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", position, 0, 77) + file.encode())
         session.connection._read_packet()
+        yield session
+        session.interrupt()
+
+
+def act_as_semi_sync_replica(source, acknowledges_later_file):
+    """Requests a dump from the end of the binlog, and disconnects."""
+    with semi_sync_dump(source) as session:
         ack = b"\xef" + struct.pack("<Q", 4) + b"mysql-bin.999999"
         if acknowledges_later_file:
             session.connection._sock.sendall(struct.pack("<I", len(ack)) + ack)
         time.sleep(2)  # MySQL looks for new semi-sync clients once a second
-        session.interrupt()
 
 
 @contextlib.contextmanager
