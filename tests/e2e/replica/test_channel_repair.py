@@ -62,7 +62,8 @@ def purge(topology):
 
 @flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_damaged_files_are_reset_and_the_delay_and_filters_stay(world):
-    topology = make_topology(world)
+    """The replica is no candidate, so the failover account has few privileges there."""
+    topology = Topology(world, options=DEFAULT_RECOVERY, http=False)
     replica = topology.heir
     replica.options.append("--replicate-ignore-db=" + ("other" if replica.is_mariadb else ":other"))
     set_delay(topology, replica, 1)

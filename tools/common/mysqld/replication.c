@@ -390,7 +390,11 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
     }
     semi_sync_check_no_waiting(r, s);
     barrier_disarm(r, s);
-    semi_sync_switch_off(r, s);
+    /* The leader also restores the channel of a replica that is no candidate. Its account there may
+     * not set this variable, not even to the value that it has. */
+    if (s->semi_sync_on || !s->has_lost_channel) {
+        semi_sync_switch_off(r, s);
+    }
     if (s->acknowledges) { /* nodes need no ACKs, and an old source must not get any */
         semi_sync_stop_acks(r, s);
     }
