@@ -217,7 +217,7 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
     cluster.start()
     cluster.wait_protected()
     source.kill()
-    scene(browser, "no-source", other, r"\|The source does not answer\|.*is safe",
+    scene(browser, "no-source", other, r"\|Writes are down\|The source does not answer\. The nodes .*is safe",
           r"Problems\|Not following[^|]*\|Start the source again.*holdfast failover HOST")
 
 
