@@ -32,6 +32,7 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
         text = node.holdfast("status", quiet=True).out
         assert text.startswith("writes: yes\nprotected: yes\n") and "\nfailover: ready\n" in text, text
         assert "Problems:\n  none\n" in text and "\narchive: restores from " in text, text
+        assert "saturated" not in text, "other tests keep the machine busy"
         for replica in (topology.source, topology.third):
             assert re.search(rf"^candidate +{replica.address} +replicating +0 s +(no|\d+ s ago)$", text, re.M), text
         return text
