@@ -132,7 +132,7 @@ static void a_far_follower_gets_compressed_entries(void)
     begin();
     sim_host_distance(follower->host, 20 * ENV_MS);
     world_run(&w, 8 * ENV_S);
-    UNIT_TRUE(saved_of(2) > 256 << 10);
+    UNIT_TRUE(saved_of(16) > 2 << 20);
     world_free(&w);
 }
 
