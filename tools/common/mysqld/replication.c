@@ -390,8 +390,9 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
     }
     semi_sync_check_no_waiting(r, s);
     barrier_disarm(r, s);
-    /* The leader also restores the channel of a replica that is no candidate. Its account there may
-     * not set this variable, not even to the value that it has. */
+    /* The leader restores a lost channel with the failover account. On a replica that is not a
+     * candidate, that account lacks the privilege to switch semi-sync off, and the statement fails
+     * even if semi-sync is off already. */
     if (s->semi_sync_on || !s->has_lost_channel) {
         semi_sync_switch_off(r, s);
     }
