@@ -44,7 +44,7 @@ struct part {
     struct part_record {
         size_t offset;  /* in `bytes` */
         uint64_t sizes; /* the sum of the sizes in the part's records up to this one */
-    } * records;
+    } *records;
     size_t n_bytes;
     uint8_t bytes[];
 };

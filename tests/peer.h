@@ -39,10 +39,7 @@ static inline int semisync_ack_parse(const struct packet *p, struct semisync_ack
 /* ---- a source writes result sets ---- */
 
 #define COLUMN_I64(name_) \
-    { \
-        .name = (name_), .type = TYPE_LONGLONG, .length = 21, \
-        .flags = COLUMN_NOT_NULL | COLUMN_BINARY \
-    }
+    {.name = (name_), .type = TYPE_LONGLONG, .length = 21, .flags = COLUMN_NOT_NULL | COLUMN_BINARY}
 
 static inline void rowset_str(struct rowset *rs, const char *s) /* NULL: same as rowset_null */
 {

@@ -20,8 +20,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char *const LOGIN_WORDS[OWN_ACCOUNTS] = {
-    [OWN_REPLICATION] = "REPLICATION", [OWN_FAILOVER] = "FAILOVER"};
+static const char *const LOGIN_WORDS[OWN_ACCOUNTS] = {[OWN_REPLICATION] = "REPLICATION",
+                                                      [OWN_FAILOVER] = "FAILOVER"};
 
 static const char *yes_or_no(bool value)
 {

@@ -47,7 +47,7 @@ enum sql_where {
      */
     READS_DATA = 128
 };
-#define ON_WHICH(where) ((where)&3) /* removes what may be added */
+#define ON_WHICH(where) ((where) & 3) /* removes what may be added */
 
 struct sql_call;
 

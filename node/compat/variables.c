@@ -225,10 +225,12 @@ static void get_purged(const struct sql_call *call, struct buf *out)
 }
 
 #define VARIABLE(name_, flavour_, kind_, source_, ...) \
-    { \
-        .name = #name_, .flavour = flavour_, .kind = kind_, .setting = SETTING_COUNT, \
-        .source = SOURCE_VARIABLE_##source_, __VA_ARGS__ \
-    }
+    {.name = #name_, \
+     .flavour = flavour_, \
+     .kind = kind_, \
+     .setting = SETTING_COUNT, \
+     .source = SOURCE_VARIABLE_##source_, \
+     __VA_ARGS__}
 #define CONST(name, flavour, kind, settable_, value) \
     VARIABLE(name, flavour, kind, COUNT, .settable = settable_, .constant = value)
 #define GET(name, flavour, kind, getter) VARIABLE(name, flavour, kind, COUNT, .get = getter)

@@ -102,8 +102,11 @@ void table_begin_row(struct table *table);
                TABLE_5, TABLE_4, TABLE_3, TABLE_2, TABLE_1, )(table, __VA_ARGS__))
 #define TABLE_NTH(a, b, c, d, e, f, g, h, i, j, k, l, nth, ...) nth
 #define TABLE_1(t, v) \
-    _Generic((v), char *: table_text, const char *: table_text, void *: table_text, \
-             default: table_number)(t, v)
+    _Generic((v), \
+        char *: table_text, \
+        const char *: table_text, \
+        void *: table_text, \
+        default: table_number)(t, v)
 #define TABLE_2(t, v, ...) TABLE_1(t, v), TABLE_1(t, __VA_ARGS__)
 #define TABLE_3(t, v, ...) TABLE_1(t, v), TABLE_2(t, __VA_ARGS__)
 #define TABLE_4(t, v, ...) TABLE_1(t, v), TABLE_3(t, __VA_ARGS__)

@@ -24,6 +24,6 @@ enum { EXIT_INTERNAL_ERROR = 70 }; /* the exit status of a command in which a CH
 #endif
 
 /* The struct of this type whose member `member` is at `ptr`. */
-#define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
+#define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr) - offsetof(type, member)))
 
 #endif

@@ -30,9 +30,7 @@ struct field {
 };
 
 #define FIELD(type, record, member) \
-    { \
-        FIELD_##type, offsetof(record, member), sizeof((record *)0)->member, #member \
-    }
+    {FIELD_##type, offsetof(record, member), sizeof((record *)0)->member, #member}
 /* Expands to an array of fields and its length: the last two arguments of the functions below. */
 #define FIELDS(list) list, sizeof list / sizeof *list
 

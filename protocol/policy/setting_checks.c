@@ -322,15 +322,9 @@ static void judge_default_lifetime(struct setting_checks *c, const struct settin
 
 /* ---- the table ---- */
 
-#define ALL_NAMES(text) \
-    { \
-        text, text, text \
-    }
+#define ALL_NAMES(text) {text, text, text}
 #define SEMI_SYNC(source, master) \
-    { \
-        "rpl_semi_sync_source_" source, "rpl_semi_sync_master_" master, \
-            "rpl_semi_sync_master_" master \
-    }
+    {"rpl_semi_sync_source_" source, "rpl_semi_sync_master_" master, "rpl_semi_sync_master_" master}
 
 static const struct setting_row setting_rows[] = {
     /* The first row. A procedure switches semi-sync on before it switches read_only off. So in this

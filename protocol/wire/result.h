@@ -59,14 +59,12 @@ int put_column(struct wire *w, const struct column *column); /* puts one column 
 int put_end(struct wire *w, uint32_t caps, uint16_t status, uint16_t warnings);
 
 #define COLUMN_TEXT(name_, chars_) \
-    { \
-        .name = (name_), .type = TYPE_VAR_STRING, .length = (chars_)*4u, .decimals = 31 \
-    }
+    {.name = (name_), .type = TYPE_VAR_STRING, .length = (chars_) * 4u, .decimals = 31}
 #define COLUMN_U64(name_) \
-    { \
-        .name = (name_), .type = TYPE_LONGLONG, .length = 21, \
-        .flags = COLUMN_NOT_NULL | COLUMN_BINARY | COLUMN_UNSIGNED \
-    }
+    {.name = (name_), \
+     .type = TYPE_LONGLONG, \
+     .length = 21, \
+     .flags = COLUMN_NOT_NULL | COLUMN_BINARY | COLUMN_UNSIGNED}
 
 /* To write a result set, call rowset_begin, then for each row rowset_row and one value function for
  * each column in order, then rowset_end_with. The wrong number of values fails a CHECK. The caller

@@ -272,18 +272,18 @@ static void recover(struct world *w)
 
 void cluster_sicknesses(struct world *w)
 {
-    static void (*const troubles[])(struct world * w) = {leaders_disk_hangs,
-                                                         leaders_disk_is_slow,
-                                                         followers_disk_is_sick,
-                                                         all_disks_stall,
-                                                         leader_loses_the_source,
-                                                         all_lose_the_source,
-                                                         near_leader_is_killed,
-                                                         leader_is_far,
-                                                         far_member_gets_much,
-                                                         half_of_the_disks_hang,
-                                                         leader_hangs_and_others_are_slow,
-                                                         slowness_follows_the_leader};
+    static void (*const troubles[])(struct world *w) = {leaders_disk_hangs,
+                                                        leaders_disk_is_slow,
+                                                        followers_disk_is_sick,
+                                                        all_disks_stall,
+                                                        leader_loses_the_source,
+                                                        all_lose_the_source,
+                                                        near_leader_is_killed,
+                                                        leader_is_far,
+                                                        far_member_gets_much,
+                                                        half_of_the_disks_hang,
+                                                        leader_hangs_and_others_are_slow,
+                                                        slowness_follows_the_leader};
     size_t n = sizeof troubles / sizeof *troubles;
     source_sim_load(w->source, SIZE_MAX);
     for (unsigned i = 0; i < (w->fate ? 1 : TROUBLES_IN_A_RUN); i++) {

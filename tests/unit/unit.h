@@ -28,10 +28,7 @@ struct unit_test {
     void (*run)(void);
 };
 
-#define UNIT_TEST(fn) \
-    { \
-#fn, fn \
-    }
+#define UNIT_TEST(fn) {#fn, fn}
 
 #define UNIT_MAIN(suite, ...) \
     int main(int argc, char **argv) \

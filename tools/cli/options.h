@@ -24,9 +24,7 @@ struct option_row {
 };
 
 #define OPTION(name_, value_, help_, ...) \
-    { \
-        .name = name_, .value = value_, .help = help_, __VA_ARGS__ \
-    }
+    {.name = name_, .value = value_, .help = help_, __VA_ARGS__}
 
 /* The type of a value, and the member of struct cli that receives it. */
 #define TEXT(m) .set = option_set_text, .member = offsetof(struct cli, m)

@@ -9,7 +9,7 @@ struct template_values {
     struct template_value {
         const char *name; /* a constant, with its two @ signs */
         char *text;
-    } * all;
+    } *all;
     size_t n;
 };
 

@@ -28,8 +28,8 @@ static void put_member(struct table *table, const struct control *control,
                                         [CLUSTER_STANDBY] = "standby",
                                         [CLUSTER_SPARE] = "spare",
                                         [CLUSTER_INVITED] = "none yet"};
-    static const char *const goals[] = {
-        "", [MEMBER_VOTER] = "voter", [MEMBER_STANDBY] = "standby", [MEMBER_GONE] = "removed"};
+    static const char *const goals[] = {"", [MEMBER_VOTER] = "voter", [MEMBER_STANDBY] = "standby",
+                                        [MEMBER_GONE] = "removed"};
     enum member_status status = m->role == CLUSTER_INVITED ? MEMBER_IS_AWAITED
                                 : m->leader                ? MEMBER_IS_LEADER
                                 : m->up                    ? MEMBER_IS_FOLLOWER

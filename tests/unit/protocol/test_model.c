@@ -60,11 +60,11 @@ static struct search {
         uint32_t parent;
         bool heals;
         const char *action;
-    } * all;
+    } *all;
     uint32_t *slots, n, at;
     struct edge {
         uint32_t from, to;
-    } * edges; /* the actions that are not faults */
+    } *edges; /* the actions that are not faults */
     size_t n_edges, edges_size;
     const char *violation;
     unsigned states_seen;

@@ -589,7 +589,7 @@ static int run_on(const char *dir, bool yes, char text[TEXT_MAX])
         _exit(code);
     }
     close(fds[1]);
-    for (ssize_t got = 1; got > 0 && n<TEXT_MAX - 1; n += got> 0 ? (size_t)got : 0) {
+    for (ssize_t got = 1; got > 0 && n < TEXT_MAX - 1; n += got > 0 ? (size_t)got : 0) {
         got = read(fds[0], text + n, TEXT_MAX - 1 - n);
     }
     text[n] = 0;

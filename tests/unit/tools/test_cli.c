@@ -610,10 +610,7 @@ static void history_shows_accepted_losses(void)
     fake_node_stop(&node);
 }
 
-#define LEADER_IS(id) \
-    { \
-        "SHOW STATUS", "Variable_name\tValue\nHoldfast_leader_id\t" id \
-    }
+#define LEADER_IS(id) {"SHOW STATUS", "Variable_name\tValue\nHoldfast_leader_id\t" id}
 #define SERVER_ROWS \
     "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\n2\tdb2\treplica\tyes\tyes\treplica\td"
 #define TOPOLOGY_ROWS \

@@ -14,9 +14,7 @@
 
 #define ROLE(role) \
     {"ALTER SERVER", "OK"}, \
-    { \
-        "SHOW SERVERS", "Role\tGate\tMust_end\tLeaving\n" role "\tyes\tno\tnone" \
-    }
+        {"SHOW SERVERS", "Role\tGate\tMust_end\tLeaving\n" role "\tyes\tno\tnone"}
 
 static char dir[200], config[220];
 

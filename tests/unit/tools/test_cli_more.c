@@ -333,10 +333,7 @@ static void numbers_decide_and_not_words(void)
     "SELECT 1 FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> ''"
 #define PURGED "SELECT @@GLOBAL.gtid_purged"
 #define HAS "@@GLOBAL.gtid_executed\t@@GLOBAL.read_only\t@@GLOBAL.gtid_mode\n"
-#define IDENTITY \
-    { \
-        "SELECT @@GLOBAL.server_id", "id\tuuid\n2\t33333333-3333-3333-3333-333333333333" \
-    }
+#define IDENTITY {"SELECT @@GLOBAL.server_id", "id\tuuid\n2\t33333333-3333-3333-3333-333333333333"}
 /* The values of a row of SHOW REPLICA STATUS that come before Source_Host. */
 #define CHANNEL "\t\t\t\t\t\t\t\t\t\t\t\t\t\tNone\t"
 #define REPLICA \

@@ -583,8 +583,8 @@ static void change_drop_old_accounts(struct change_runner *c)
     struct run *r = c->r;
     struct credential credential;
     struct attempt attempt = run_attempt(r);
-    if (!r->options.unattended &&
-        c->new.conn &&credential_try(r, c->new.name, &credential, OWN_ACCOUNTS, NULL) &&
+    if (!r->options.unattended && c->new.conn &&
+        credential_try(r, c->new.name, &credential, OWN_ACCOUNTS, NULL) &&
         credential.has_old_accounts) {
         server_accounts_provide(r, &c->new, (struct accounts_wish){.need = NEEDS_TO_LEAD});
     }

@@ -202,7 +202,7 @@ static char *gate_judge_loss(const struct gate *g, const struct standing *state,
         return mem_printf("it may have commits that the cluster is missing: %s", doubt);
     }
     return mem_str(g->mark.stage >= UNSYNCED_FAILED ? g->mark.reason
-                   : facts->can_replay              ? ""
+                   : facts->can_replay ? ""
                                        : "this server version cannot be recovered from the log");
 }
 

@@ -56,9 +56,7 @@ static const char REBUILD_RESTRICTIONS[] =
     "SystemCallFilter=mount umount2\n";
 
 #define FIELD(key, member) \
-    { \
-        key "=", offsetof(struct installation, member), sizeof(((struct installation *)0)->member) \
-    }
+    {key "=", offsetof(struct installation, member), sizeof(((struct installation *)0)->member)}
 
 /* The lines of the drop-in's section X-Holdfast, which systemd ignores. */
 static const struct field {

@@ -229,7 +229,7 @@ static bool is_changed(const struct show *s, enum rows_kind kind, size_t column)
     const struct cell *old = &s->before[column], *new = &s->after[column];
     return kind == ROWS_UPDATE && new->state != CELL_ABSENT &&
            (old->state != new->state || old->value.len != new->value.len ||
-            (new->value.len &&memcmp(old->value.data, new->value.data, new->value.len) != 0));
+            (new->value.len && memcmp(old->value.data, new->value.data, new->value.len) != 0));
 }
 
 static bool is_printed(const struct show *s, const struct table_map *map, enum rows_kind kind,

@@ -292,7 +292,7 @@ bool apply_range(struct undo *u, struct range range)
         columns = t->map.n > columns ? t->map.n : columns;
     }
     size_t bytes = u->packet_max / 4 < STATEMENT_BYTES ? u->packet_max / 4 : STATEMENT_BYTES;
-    uint8_t(*times)[TIME_BYTES] = mem_array(columns, sizeof *times);
+    uint8_t (*times)[TIME_BYTES] = mem_array(columns, sizeof *times);
     struct statement s = {.u = u,
                           .maps.max = VALUE_MAX,
                           .events.max = VALUE_MAX,

@@ -333,8 +333,8 @@ bool table_logged_key(const struct table *t, const struct table_map *map, const 
         }
         buf_str(key, i ? "," : "");
         for (size_t byte = 0; byte < exact.len; byte++) {
-            buf_u8(key, (uint8_t) "0123456789ABCDEF"[exact.data[byte] >> 4]);
-            buf_u8(key, (uint8_t) "0123456789ABCDEF"[exact.data[byte] & 15]);
+            buf_u8(key, (uint8_t)"0123456789ABCDEF"[exact.data[byte] >> 4]);
+            buf_u8(key, (uint8_t)"0123456789ABCDEF"[exact.data[byte] & 15]);
         }
     }
     return t->n_key && !key->err;

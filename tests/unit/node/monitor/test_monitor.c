@@ -136,10 +136,7 @@ static void expect_check(const struct setting_checks *c, const char *name, enum 
     UNIT_STR(r->statement, statement);
 }
 
-#define CANNED_SOURCE(list) \
-    { \
-        list, sizeof(list) / sizeof *(list) \
-    }
+#define CANNED_SOURCE(list) {list, sizeof(list) / sizeof *(list)}
 
 #define COUNTERS(what, clients) \
     "Rpl_semi_sync_" what "_clients\t" clients "\nRpl_semi_sync_" what \

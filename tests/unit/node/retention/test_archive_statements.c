@@ -7,10 +7,7 @@
 #define FILE_7 "1 'mysql-bin.000007'"
 #define SET_ARCHIVE \
     {"ALTER ARCHIVE TRIAL 5 BEGIN 'file:///backup' '' '' '/key'", "OK"}, \
-        {"ALTER ARCHIVE TRIAL 5 ACCEPT 'k1' 0 ''", "OK"}, \
-    { \
-        "ALTER ARCHIVE TRIAL 5 END", "OK" \
-    }
+        {"ALTER ARCHIVE TRIAL 5 ACCEPT 'k1' 0 ''", "OK"}, {"ALTER ARCHIVE TRIAL 5 END", "OK"}
 
 static void run_steps(const char *const (*steps)[2], size_t n, enum flavour flavour)
 {

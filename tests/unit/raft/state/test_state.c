@@ -814,7 +814,7 @@ static void check_places(const struct state *s, const char *want)
     struct cur c = cur_of(bytes.data, bytes.len);
     UNIT_REQUIRE(state_decode(&c, &again) == 0);
     for (filelist_walk_begin(&w, again->files, 0); filelist_walk_next(&w);) {
-        buf_u8(&places, (uint8_t) "la-"[w.file.place]);
+        buf_u8(&places, (uint8_t)"la-"[w.file.place]);
     }
     UNIT_STR(buf_cstr(&places), want);
     state_free(again);

@@ -380,7 +380,7 @@ static void ballots_start(struct sim_process *process, struct env *env, void *ar
     }
     if (!ghost && !rv) {
         bool old = vote_term(vote) == b->term && vote_for(vote) == b->vote;
-        bool new = vote_term(vote) == b->next_term &&vote_for(vote) == b->next_vote;
+        bool new = vote_term(vote) == b->next_term && vote_for(vote) == b->next_vote;
         if (!old && !new) {
             sim_fail(b->sim, "term %llu vote %llu, stored were %llu %llu",
                      (unsigned long long)vote_term(vote), (unsigned long long)vote_for(vote),
