@@ -106,6 +106,7 @@ void table_begin_row(struct table *table);
         char *: table_text, \
         const char *: table_text, \
         void *: table_text, \
+        typeof(nullptr): table_text, \
         default: table_number)(t, v)
 #define TABLE_2(t, v, ...) TABLE_1(t, v), TABLE_1(t, __VA_ARGS__)
 #define TABLE_3(t, v, ...) TABLE_1(t, v), TABLE_2(t, __VA_ARGS__)
