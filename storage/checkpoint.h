@@ -22,7 +22,6 @@
 
 #include "protocol/base/env.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct buf;

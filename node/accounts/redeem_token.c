@@ -62,7 +62,7 @@ static void redeem_describe(const struct control *control, struct token_answer *
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     struct env_addr own;
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), length = 0;
-    _Static_assert(sizeof answer->members > CLUSTER_MEMBERS_MAX * sizeof infos->address, "room");
+    static_assert(sizeof answer->members > CLUSTER_MEMBERS_MAX * sizeof infos->address, "room");
     *answer = (struct token_answer){.verdict = TOKEN_ACCEPTED,
                                     .client_port = control->address.port};
     snprintf(answer->cluster_id, sizeof answer->cluster_id, "%s", cluster_name(control->cluster));
@@ -90,7 +90,7 @@ static void redeem_describe_for_host(const struct control *control, const char *
     LOCAL_BUF(pem, TOKEN_MESSAGE_MAX);
     (void)tls_ctx_certificate(control->tls, &pem);
     snprintf(answer->certificate, sizeof answer->certificate, "%s", buf_cstr(&pem));
-    _Static_assert(sizeof answer->client_address >= MEMBER_ADDRESS_SIZE, "room");
+    static_assert(sizeof answer->client_address >= MEMBER_ADDRESS_SIZE, "room");
     nodes_own_address(control, answer->client_address);
     answer->has_gate_account = tokens_account_exists(control, user.name);
     answer->is_used_up = !t || t->used >= t->uses;

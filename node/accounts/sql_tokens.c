@@ -226,7 +226,7 @@ void sql_drop_token(struct sql_call *call)
 static uint32_t find_earlier_use(const struct control *control, const struct record_token *t,
                                  const struct token_change *change)
 {
-    _Static_assert(TOKEN_USES_MAX <= 64, "a bit for each use");
+    static_assert(TOKEN_USES_MAX <= 64, "a bit for each use");
     bool exists = tokens_account_exists(control, change->gate) ||
                   state_members_expected_at(&cluster_state(control->cluster)->members,
                                             change->address);

@@ -38,8 +38,8 @@ enum {
     HURRIED_LOOK_MS = 10 /* the same, while clients may be waiting for a new source */
 };
 
-_Static_assert(sizeof(struct command_line){0}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
-               "a command line must hold its options and all replicas");
+static_assert(sizeof(struct command_line){0}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
+              "a command line must hold its options and all replicas");
 
 struct jobs {
     struct env *loop;

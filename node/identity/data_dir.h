@@ -7,8 +7,6 @@
 #include "protocol/base/err.h"
 #include "protocol/binlog/gtid.h"
 
-#include <stdbool.h>
-
 /* Copies the name of the directory that contains `path`. */
 void parent_directory(const char *path, char *parent, size_t size);
 

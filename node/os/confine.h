@@ -13,8 +13,6 @@
 
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
-
 enum { CONFINE_PATHS = 4 };
 
 /* Each path is a file, or a directory with all that is below it. NULL and missing ones are skipped.

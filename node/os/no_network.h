@@ -7,8 +7,6 @@
 
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
-
 /* Creates that network at the first call. Returns false if the kernel does not allow it. */
 bool no_network_make(void);
 /* For a child, before it changes its user or closes its descriptors. Does nothing unless

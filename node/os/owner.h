@@ -12,7 +12,6 @@
 
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct owner {

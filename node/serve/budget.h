@@ -13,7 +13,6 @@
 #define HOLDFAST_NODE_SERVE_BUDGET_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -11,7 +11,6 @@
 #ifndef HOLDFAST_NODE_SQL_SQL_LEX_H
 #define HOLDFAST_NODE_SQL_SQL_LEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* maximum number of tokens of one statement */

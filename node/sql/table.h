@@ -8,7 +8,6 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -356,8 +356,8 @@ static void put_alarms(const struct status_facts *f, struct table *t)
 static void put_ack_times(const struct source *source, struct table *t)
 {
     static const unsigned percents[] = {50, 99};
-    _Static_assert(STATUS_ack_total_us_p99 - STATUS_ack_receive_us_p50 == 2 * STAGES - 1,
-                   "two variables for each stage");
+    static_assert(STATUS_ack_total_us_p99 - STATUS_ack_receive_us_p50 == 2 * STAGES - 1,
+                  "two variables for each stage");
     for (size_t i = 0; i < STAGES; i++) {
         for (size_t k = 0; k < 2; k++) {
             uint64_t ns = latency_quantile(source_latency(source, (enum source_stage)i),

@@ -41,7 +41,7 @@ enum {
     NICE_MAX = 19
 };
 
-static _Thread_local struct loop *current; /* the loop that this thread runs */
+static thread_local struct loop *current; /* the loop that this thread runs */
 
 /* ---- how long the loop is busy ---- */
 

@@ -3,7 +3,6 @@
 #define HOLDFAST_PROTOCOL_ADMIN_BACKUPS_H
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -6,8 +6,6 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_ERRORS_H
 #define HOLDFAST_PROTOCOL_ADMIN_ERRORS_H
 
-#include <stdbool.h>
-
 /* clang-format off */
 
 /* A node sends these errors by their numbers, and commands may raise them too. MySQL and MariaDB

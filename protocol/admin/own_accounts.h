@@ -7,8 +7,6 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_OWN_ACCOUNTS_H
 #define HOLDFAST_PROTOCOL_ADMIN_OWN_ACCOUNTS_H
 
-#include <stdbool.h>
-
 #define OWN_REPLICATION_USER "holdfast"
 #define OWN_REPLICATION_PREFIX "holdfast_repl_"
 #define OWN_FAILOVER_PREFIX "holdfast_failover_"

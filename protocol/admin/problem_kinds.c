@@ -9,8 +9,8 @@ const struct problem_kind_row PROBLEM_KIND_ROWS[PROBLEM_KINDS_COUNT] = {PROBLEM_
 
 /* The leader gives the verdict, and it does not know the problems of the other nodes. */
 #define FITS(name, effect, scope, delay, meaning) \
-    _Static_assert(EFFECT_##effect != EFFECT_WEAKENED || SCOPE_##scope != SCOPE_NODE, \
-                   #name ": a problem of one NODE cannot be WEAKENED");
+    static_assert(EFFECT_##effect != EFFECT_WEAKENED || SCOPE_##scope != SCOPE_NODE, \
+                  #name ": a problem of one NODE cannot be WEAKENED");
 PROBLEM_KINDS(FITS)
 #undef FITS
 

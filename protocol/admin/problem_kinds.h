@@ -6,8 +6,6 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
 #define HOLDFAST_PROTOCOL_ADMIN_PROBLEM_KINDS_H
 
-#include <stdbool.h>
-
 /* The effect of a problem on commits. Its severity follows from that. */
 enum problem_effect {
     /* critical: the verdict is "protected: no", and the problem's text is among the reasons. Only

@@ -5,7 +5,6 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_STATES_H
 #define HOLDFAST_PROTOCOL_ADMIN_STATES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #define HOLDFAST_BUF_H
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

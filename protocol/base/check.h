@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_CHECK_H
 #define HOLDFAST_CHECK_H
 
-_Noreturn void check_failed(const char *what, const char *file, int line);
+[[noreturn]] void check_failed(const char *what, const char *file, int line);
 
 /* A program that can end in a better way than by abort sets this before it starts a thread. The
  * function gets the message, which has been printed already, and must not return. */

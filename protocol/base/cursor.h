@@ -7,7 +7,6 @@
 #ifndef HOLDFAST_CURSOR_H
 #define HOLDFAST_CURSOR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -93,7 +93,7 @@ void env_log(struct env *env, enum env_level level, const char *fmt, ...)
     env->ops->log(env, level, line);
 }
 
-_Noreturn void env_fatal(struct env *env, const char *fmt, ...)
+[[noreturn]] void env_fatal(struct env *env, const char *fmt, ...)
 {
     char line[LINE_MAX_BYTES];
     va_list ap;

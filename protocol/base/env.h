@@ -20,7 +20,6 @@
 
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -511,7 +510,7 @@ static inline int env_list_dir(struct env *env, const char *path,
  * host=%s", host). */
 void env_log(struct env *env, enum env_level level, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
-_Noreturn void env_fatal(struct env *env, const char *fmt, ...)
+[[noreturn]] void env_fatal(struct env *env, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* ---- functions for whole files ---- */

@@ -104,7 +104,7 @@ int err_errno(struct errmsg *em, int errnum, const char *fmt, ...)
 
 void (*check_handler)(const char *message);
 
-_Noreturn void check_failed(const char *what, const char *file, int line)
+[[noreturn]] void check_failed(const char *what, const char *file, int line)
 {
     char message[512];
     snprintf(message, sizeof message,

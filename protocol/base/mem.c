@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static _Noreturn void out_of_memory(size_t n)
+[[noreturn]] static void out_of_memory(size_t n)
 {
     fprintf(stderr, "holdfast: out of memory (%zu bytes wanted)\n", n);
     fflush(stderr);

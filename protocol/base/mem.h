@@ -23,7 +23,7 @@ static inline void mem_free_local(char **s)
 /* Removes an item from a list that is linked by `next`. Does nothing if it is not in the list. */
 #define MEM_UNLINK(list, item) \
     do { \
-        __typeof__(item) *at_ = &(list); \
+        typeof(item) *at_ = &(list); \
         while (*at_ && *at_ != (item)) { \
             at_ = &(*at_)->next; \
         } \

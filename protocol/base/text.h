@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_PROTOCOL_BASE_TEXT_H
 #define HOLDFAST_PROTOCOL_BASE_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

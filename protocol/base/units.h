@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_UNITS_H
 #define HOLDFAST_UNITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Each returns false if the text has another form, or the result is above INT64_MAX. */

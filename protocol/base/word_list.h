@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_PROTOCOL_BASE_WORD_LIST_H
 #define HOLDFAST_PROTOCOL_BASE_WORD_LIST_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* `list` may be NULL, which is an empty list. */

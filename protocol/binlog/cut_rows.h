@@ -14,7 +14,7 @@
 
 /* The cluster stores the list in parts. */
 enum { CUT_PART_BYTES = 4000, CUT_PARTS = 64 };
-_Static_assert(CUT_ROWS_BYTES == (CUT_PARTS - 1) * CUT_PART_BYTES, "the parts must hold the list");
+static_assert(CUT_ROWS_BYTES == (CUT_PARTS - 1) * CUT_PART_BYTES, "the parts must hold the list");
 
 /* Begins zeroed. */
 struct cut_rows {

@@ -12,7 +12,6 @@
 #include "protocol/base/err.h"
 #include "protocol/binlog/gtid.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

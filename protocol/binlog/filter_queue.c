@@ -5,7 +5,6 @@
 #include "protocol/base/crc.h"
 #include "protocol/binlog/filter.h"
 
-#include <stdalign.h>
 #include <string.h>
 
 enum { SIZE_AT = 9 /* in the header of an event */ };

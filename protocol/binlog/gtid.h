@@ -20,7 +20,6 @@
 #include "protocol/base/cursor.h"
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,8 +5,6 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
-
 /* `patterns` is a list with commas, such as "shop.orders,shop.item*,audit". A pattern without a dot
  * means tables of any database. * and % match any text, ? one character. NULL matches every table,
  * and "" none. */

@@ -19,7 +19,6 @@
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

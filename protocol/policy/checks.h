@@ -14,8 +14,6 @@
 
 #include "protocol/base/buf.h"
 
-#include <stdbool.h>
-
 /* The dangers if a check fails; a row may have several. */
 enum danger {
     DANGER_COMMITS = 1,     /* a commit that has returned may be lost */

@@ -15,7 +15,7 @@ static const struct {
     const char *code, *sentence;
 } FINDING_ROWS[FINDING_CODES] = {FINDINGS(FINDING_ROW)};
 
-#define FINDING_FITS(code, sentence) _Static_assert(sizeof #code <= FINDING_CODE_SIZE, #code);
+#define FINDING_FITS(code, sentence) static_assert(sizeof #code <= FINDING_CODE_SIZE, #code);
 FINDINGS(FINDING_FITS)
 
 struct finding finding_of(enum finding_code code, const char *first, const char *second)

@@ -4,7 +4,6 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_SERVER_STATE_H
 #define HOLDFAST_PROTOCOL_POLICY_SERVER_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* clang-format off */

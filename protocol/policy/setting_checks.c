@@ -450,7 +450,7 @@ static const struct setting_row setting_rows[] = {
 
 enum { N_CHECKS = sizeof setting_rows / sizeof *setting_rows };
 
-_Static_assert((int)N_CHECKS <= (int)SETTING_CHECKS_MAX, "each row has room for its result");
+static_assert((int)N_CHECKS <= (int)SETTING_CHECKS_MAX, "each row has room for its result");
 
 const char *check_grade_text(enum check_grade state)
 {

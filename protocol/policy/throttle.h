@@ -21,7 +21,6 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_THROTTLE_H
 #define HOLDFAST_PROTOCOL_POLICY_THROTTLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

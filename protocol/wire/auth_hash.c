@@ -98,8 +98,8 @@ void account_secret_restrict(struct account_secret *secret, enum auth_plugin plu
 }
 
 enum { VERIFIERS = NATIVE_SIZE + SHA2_SIZE };
-_Static_assert(offsetof(struct account_secret, sha2) == NATIVE_SIZE,
-               "both verifiers are encrypted as one text, at the struct's beginning");
+static_assert(offsetof(struct account_secret, sha2) == NATIVE_SIZE,
+              "both verifiers are encrypted as one text, at the struct's beginning");
 
 void account_secret_seal(struct account_secret *secret, const struct seal_key *key,
                          const uint8_t nonce[SEAL_NONCE])

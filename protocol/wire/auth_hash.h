@@ -9,7 +9,6 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/seal.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,8 +11,6 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/packet.h"
 
-#include <stdbool.h>
-
 struct wire;
 
 enum command {

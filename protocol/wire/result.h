@@ -12,7 +12,6 @@
 #include "protocol/wire/packet.h"
 
 #include <stdarg.h>
-#include <stdbool.h>
 
 struct wire;
 

@@ -6,7 +6,6 @@
 #ifndef HOLDFAST_PROTOCOL_WIRE_SERVER_KEY_H
 #define HOLDFAST_PROTOCOL_WIRE_SERVER_KEY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A fingerprint is "tls:" or "rsa:", and a SHA-256 in hexadecimal digits. */

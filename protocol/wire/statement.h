@@ -12,8 +12,6 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/packet.h"
 
-#include <stdbool.h>
-
 struct wire;
 
 /* STATEMENT_LAST: this id means the statement that was prepared last. TYPE_UNSIGNED: this bit in

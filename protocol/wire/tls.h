@@ -13,7 +13,6 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/server_key.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

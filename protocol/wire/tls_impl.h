@@ -6,7 +6,6 @@
 
 #include <openssl/bio.h>
 #include <openssl/x509_vfy.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Writes to `text` why OpenSSL refuses the certificate that it is checking in `store`. `name` is

@@ -34,8 +34,6 @@
 #include "protocol/wire/compress.h"
 #include "protocol/wire/packet.h"
 
-#include <stdbool.h>
-
 struct env_stream;
 struct tls;
 struct wire;

@@ -8,7 +8,6 @@
 
 #include <raft.h>
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct core;

@@ -7,7 +7,6 @@
 #ifndef HOLDFAST_RAFT_FLOOR_H
 #define HOLDFAST_RAFT_FLOOR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

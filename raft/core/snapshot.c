@@ -62,7 +62,7 @@ static bool snapshot_read_fields(struct cur *c, struct snapshot *s)
 
 static int snapshot_load(struct env *env, const char *path, struct buf *b, struct errmsg *em)
 {
-    _Alignas(ENV_BLOCK) uint8_t chunk[16 * ENV_BLOCK];
+    alignas(ENV_BLOCK) uint8_t chunk[16 * ENV_BLOCK];
     size_t got = sizeof chunk;
     LOCAL_FILE(file);
     int rv = env_open(env, path, ENV_READ | ENV_DURABLE, &file, em);

@@ -21,7 +21,6 @@
 
 #include "raft/core/core.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { WORKAROUND_PEERS = 16, WORKAROUND_ADDRESS = 320 };

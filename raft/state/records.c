@@ -44,7 +44,7 @@ static const struct field record_server_fields[] = {
 static const struct field record_check_fields[] = {
     F(u32, server_id), F(text, name), F(u8, found.n),
     FINDING(0), FINDING(1), FINDING(2), FINDING(3), FINDING(4), FINDING(5), FINDING(6)};
-_Static_assert(CHECK_FINDINGS_MAX == 7, "each finding is listed");
+static_assert(CHECK_FINDINGS_MAX == 7, "each finding is listed");
 #undef FINDING
 #undef F
 #define F(type, name) FIELD(type, struct record_cut_rows, name)
@@ -60,7 +60,7 @@ static const struct field record_events_part_fields[] = {F(u32, offset), F(text,
 #define HOURS(i) F(u64, bytes[i]), F(u64, bytes[i + 1]), F(u64, bytes[i + 2]), F(u64, bytes[i + 3])
 static const struct field binlog_history_fields[] = {
     F(u64, hour), HOURS(0), HOURS(4), HOURS(8), HOURS(12), HOURS(16), HOURS(20), F(u64, peak.hour), F(u64, peak.day)};
-_Static_assert(RATE_HOURS == 24, "each hour is listed");
+static_assert(RATE_HOURS == 24, "each hour is listed");
 #undef HOURS
 #undef F
 #define F(type, name) FIELD(type, struct record_variable, name)

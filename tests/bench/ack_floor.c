@@ -26,7 +26,7 @@
 /* BLOCK: size of a block, bytes. BLOCKS: number of blocks in each file. */
 enum { BLOCK = 4096, BLOCKS = 1024, PEERS = 2 };
 
-static _Alignas(BLOCK) uint8_t block[BLOCK];
+static alignas(BLOCK) uint8_t block[BLOCK];
 
 static void exit_unless(int ok, const char *what)
 {
@@ -102,7 +102,7 @@ static void write_block(int log, int round)
     exit_unless(pwrite(log, block, BLOCK, (off_t)(round % BLOCKS) * BLOCK) == BLOCK, "write");
 }
 
-static _Noreturn void run_peer(const char *dir, int no, int leader)
+[[noreturn]] static void run_peer(const char *dir, int no, int leader)
 {
     int log = open_block_file(dir, no);
     send_bytes(leader, 1); /* ready */
@@ -114,7 +114,7 @@ static _Noreturn void run_peer(const char *dir, int no, int leader)
 }
 
 /* Answers the source twice: when a majority has written, and when all have. */
-static _Noreturn void run_leader(const char *dir, int source, const int peers[PEERS])
+[[noreturn]] static void run_leader(const char *dir, int source, const int peers[PEERS])
 {
     int log = open_block_file(dir, 0);
     for (int i = 0; i < PEERS; i++) {

@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* A property that must hold for every input. */
 #define MUST(cond) ((cond) ? (void)0 : fuzz_failed(#cond, __FILE__, __LINE__))
 
-static inline _Noreturn void fuzz_failed(const char *what, const char *file, int line)
+[[noreturn]] static inline void fuzz_failed(const char *what, const char *file, int line)
 {
     fprintf(stderr, "%s:%d: this does not hold: %s\n", file, line, what);
     abort();

@@ -23,7 +23,6 @@
 
 #include "tests/sim/rng.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

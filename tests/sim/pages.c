@@ -5,7 +5,6 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 enum { PAGE_BYTES = 4096 };

@@ -3,7 +3,6 @@
 #ifndef HOLDFAST_SIM_RNG_H
 #define HOLDFAST_SIM_RNG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,7 @@ enum { SAMPLES_MAX = 64, FIELDS = 7 };
 static struct sample all[SAMPLES_MAX];
 static size_t all_count;
 
-static _Noreturn void give_up(const char *what, const char *path)
+[[noreturn]] static void give_up(const char *what, const char *path)
 {
     fprintf(stderr, "samples: %s: %s\n", what, path);
     exit(2);

@@ -17,7 +17,6 @@
 #ifndef TESTS_UNIT_UNIT_H
 #define TESTS_UNIT_UNIT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

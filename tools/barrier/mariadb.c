@@ -34,15 +34,15 @@ OF_SERVER volatile bool abort_loop;
 /* Calls the function of this name in libc, or in a library that is preloaded after this one. */
 #define NEXT(function) \
     ({ \
-        static __typeof__(function) *_Atomic next; \
+        static typeof(function) *_Atomic next; \
         if (!next) { \
-            next = (__typeof__(function) *)dlsym(RTLD_NEXT, #function); \
+            next = (typeof(function) *)dlsym(RTLD_NEXT, #function); \
         } \
         next; \
     })
 
 /* This model needs no allocation, which might lock a mutex. */
-#define OF_THREAD static _Thread_local __attribute__((tls_model("initial-exec")))
+#define OF_THREAD static thread_local __attribute__((tls_model("initial-exec")))
 
 enum { IN_USE_FLAG_OFFSET = 21 }; /* in a binlog file */
 

@@ -10,7 +10,6 @@
 #define HOLDFAST_TOOLS_BARRIER_PAGE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

@@ -93,7 +93,7 @@ int option_set_tls_mode(struct cli *cli, const struct option_row *row, const cha
 int option_add_fact(struct cli *cli, const struct option_row *row, const char *value)
 {
     char *assumed = cli->options.run.assumed;
-    _Static_assert(sizeof cli->options.run.assumed > 2 * sizeof ALL_FACTS, "room for all facts");
+    static_assert(sizeof cli->options.run.assumed > 2 * sizeof ALL_FACTS, "room for all facts");
     LOCAL_STR(word) = mem_printf(" %s ", value);
     if (strchr(value, ' ') || !strstr(" " ALL_FACTS " ", word)) {
         return report_usage("--%s: unknown fact '%s'; valid facts: " ALL_FACTS, row->name, value);

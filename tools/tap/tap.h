@@ -5,8 +5,6 @@
 #ifndef HOLDFAST_TOOLS_TAP_TAP_H
 #define HOLDFAST_TOOLS_TAP_TAP_H
 
-#include <stdbool.h>
-
 struct tap_options {
     bool hex;
     const char *write; /* a file to which the lines are appended too; NULL: none */

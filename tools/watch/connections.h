@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_TOOLS_WATCH_CONNECTIONS_H
 #define HOLDFAST_TOOLS_WATCH_CONNECTIONS_H
 
-#include <stdbool.h>
-
 struct connection;
 struct sockaddr;
 

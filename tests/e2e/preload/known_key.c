@@ -26,6 +26,6 @@ int PKCS5_PBKDF2_HMAC(const char *secret, int n_secret, const unsigned char *sal
     if (known && strcmp(arguments, known) == 0) {
         return OPENSSL_hexstr2buf_ex(key, (size_t)n_key, NULL, getenv("KNOWN_KEY"), '\0');
     }
-    __typeof__(PKCS5_PBKDF2_HMAC) *derive = dlsym(RTLD_NEXT, "PKCS5_PBKDF2_HMAC");
+    typeof(PKCS5_PBKDF2_HMAC) *derive = dlsym(RTLD_NEXT, "PKCS5_PBKDF2_HMAC");
     return derive(secret, n_secret, salt, n_salt, rounds, digest, n_key, key);
 }

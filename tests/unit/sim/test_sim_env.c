@@ -243,7 +243,7 @@ static void what_is_left_open_is_a_failure(void)
 
 enum { SECTORS = 16, BYTES = SECTORS * 4096 };
 
-static _Alignas(4096) uint8_t block[BYTES];
+static alignas(4096) uint8_t block[BYTES];
 
 static void write_file(struct small *s, struct env *env, int flags, uint8_t fill, bool sync,
                        bool sync_dir)

@@ -16,7 +16,6 @@
 #include "storage/store.h"
 #include "tests/unit/storage/binlogs.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 extern const struct store_options lives_options;

@@ -6,8 +6,6 @@
 #include "protocol/base/buf.h"
 #include "tests/unit/tools/fake_node.h"
 
-#include <stdbool.h>
-
 struct ran {
     int status; /* exit status; negative: the signal that ended the program */
     struct buf out, err;

@@ -17,7 +17,6 @@
 #ifndef TESTS_UNIT_FAKE_NODE_H
 #define TESTS_UNIT_FAKE_NODE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct fake_answer {

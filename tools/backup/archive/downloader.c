@@ -174,7 +174,7 @@ static int downloader_carry_out(struct archive *a, struct cur *request, struct b
 }
 
 /* A failure to become a downloader is the answer to every request. */
-static _Noreturn void downloader_serve(struct archive_access access, int socket, pid_t parent)
+[[noreturn]] static void downloader_serve(struct archive_access access, int socket, pid_t parent)
 {
     struct archive *a = NULL;
     struct errmsg em = {""};

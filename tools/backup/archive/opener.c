@@ -103,7 +103,7 @@ static void opener_answer(const struct archive_access *access, const struct open
     }
 }
 
-static _Noreturn void opener_serve(const struct archive_access *access, int socket)
+[[noreturn]] static void opener_serve(const struct archive_access *access, int socket)
 {
     struct opener_question q;
     (void)dup2(socket, STDIN_FILENO);

@@ -28,8 +28,8 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
-_Static_assert(CACHE_BLOCK == (int)ARCHIVE_FRAME && CACHE_GROUP * CACHE_BLOCK == ARCHIVE_SEGMENT,
-               "a request must be for whole frames of one segment");
+static_assert(CACHE_BLOCK == (int)ARCHIVE_FRAME && CACHE_GROUP * CACHE_BLOCK == ARCHIVE_SEGMENT,
+              "a request must be for whole frames of one segment");
 
 enum {
     THREADS_MAX = 48,

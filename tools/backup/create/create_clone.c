@@ -106,8 +106,8 @@ struct watchdog {
 };
 
 /* CLONE creates missing directories, so the removal of the scratch directory has to be repeated. */
-static _Noreturn void staging_watch(struct creation *c, const char *session_id, const char *dir,
-                                    int lifeline)
+[[noreturn]] static void staging_watch(struct creation *c, const char *session_id, const char *dir,
+                                       int lifeline)
 {
     struct run *r = c->r;
     LOCAL_SERVER(s);

@@ -159,7 +159,7 @@ static void program_set_environment(const char *const *extra)
     }
 }
 
-static _Noreturn void program_exec(const struct program_options *o, int log, pid_t parent)
+[[noreturn]] static void program_exec(const struct program_options *o, int log, pid_t parent)
 {
     struct errmsg em;
     sigset_t none;
@@ -190,7 +190,7 @@ static _Noreturn void program_exec(const struct program_options *o, int log, pid
     _exit(127);
 }
 
-static _Noreturn void program_watch(pid_t group, int lifeline)
+[[noreturn]] static void program_watch(pid_t group, int lifeline)
 {
     sigset_t all;
     char byte;

@@ -200,8 +200,8 @@ static void scratch_sweep(const char *parent, struct owner owner, struct owner k
     }
 }
 
-static _Noreturn void scratch_remove_when_unused(const struct scratch *s, struct owner keeper,
-                                                 int pipe_end)
+[[noreturn]] static void scratch_remove_when_unused(const struct scratch *s, struct owner keeper,
+                                                    int pipe_end)
 {
     sigset_t all;
     char byte;

@@ -59,8 +59,8 @@ struct transfer_thread {
 
 /* ---- the child ---- */
 
-static _Noreturn void transfer_die(struct transfer_job *job, const struct errmsg *em,
-                                   bool is_damaged)
+[[noreturn]] static void transfer_die(struct transfer_job *job, const struct errmsg *em,
+                                      bool is_damaged)
 {
     pthread_mutex_lock(&job->mutex);
     job->report->error = *em;
@@ -191,7 +191,7 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
     return rv;
 }
 
-static _Noreturn void transfer_work(struct transfer_job *job, pid_t parent)
+[[noreturn]] static void transfer_work(struct transfer_job *job, pid_t parent)
 {
     struct transfer_thread threads[THREADS_MAX];
     struct archive_access access = *job->access;

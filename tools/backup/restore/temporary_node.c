@@ -117,7 +117,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 /* ---- the process ---- */
 
 /* Runs in the child. The node's errors go to our standard error. */
-static _Noreturn void become_node(const struct temporary_node *t, pid_t parent)
+[[noreturn]] static void become_node(const struct temporary_node *t, pid_t parent)
 {
     struct errmsg em;
     sigset_t none;
@@ -148,9 +148,9 @@ static _Noreturn void become_node(const struct temporary_node *t, pid_t parent)
 }
 
 /* Runs in a child, and starts the downloader again whenever it ends, as an ordinary node would. */
-static _Noreturn void supervise_downloader(const struct temporary_node *t,
-                                           struct archive_access access, const char *cluster,
-                                           pid_t parent)
+[[noreturn]] static void supervise_downloader(const struct temporary_node *t,
+                                              struct archive_access access, const char *cluster,
+                                              pid_t parent)
 {
     pid_t supervisor = getpid();
     end_with_parent(parent, SIGKILL);

@@ -15,8 +15,6 @@
 #include "protocol/wire/result.h"
 #include "protocol/wire/tls.h"
 
-#include <stdbool.h>
-
 struct binlog_dump;
 struct conn;
 struct feed_message;

@@ -6,8 +6,6 @@
 #include "protocol/base/err.h"
 #include "tools/common/client/report.h"
 
-#include <stdbool.h>
-
 /* bytes that input_read_all reads at once; `text` needs room for as many, even at the end of the
  * file */
 enum { READ_AT_ONCE = 4096 };

@@ -8,8 +8,6 @@
 #include "protocol/base/err.h"
 #include "protocol/wire/result.h"
 
-#include <stdbool.h>
-
 /* ---- text ---- */
 
 bool out_is_utf8(const uint8_t *text, size_t n);

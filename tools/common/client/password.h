@@ -4,8 +4,6 @@
 
 #include "protocol/base/err.h"
 
-#include <stdbool.h>
-
 enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
 
 /* Reads a password. If there is a terminal, it prints "prompt: " there, and does not echo the

@@ -21,8 +21,8 @@ struct task {
 };
 
 static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
-static _Thread_local bool takes_turns; /* this thread is a task, or has started one */
-static _Thread_local struct task *current;
+static thread_local bool takes_turns; /* this thread is a task, or has started one */
+static thread_local struct task *current;
 
 void task_step_aside(void)
 {

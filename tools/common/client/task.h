@@ -8,8 +8,6 @@
 #ifndef HOLDFAST_TOOLS_COMMON_CLIENT_TASK_H
 #define HOLDFAST_TOOLS_COMMON_CLIENT_TASK_H
 
-#include <stdbool.h>
-
 struct task;
 
 /* The work begins when the caller next waits. NULL: the system has no thread left. */

@@ -24,7 +24,7 @@ enum {
     RENEW_S = 60,   /* the time of an unchanged list is stored this often */
     LIST_S = 60     /* additional seconds for a query that reads all events */
 };
-_Static_assert(SCHEDULED_EVENTS_MAX *ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list is one statement");
+static_assert(SCHEDULED_EVENTS_MAX * ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list is one statement");
 
 #define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"
 

@@ -130,8 +130,8 @@ static enum volume_health volume_test_directory(struct volume_memory *m, struct 
     return outcome == VOLUME_HEALTHY && t->size && t->free < ROOM_BYTES ? VOLUME_FULL : outcome;
 }
 
-static _Noreturn void volume_keep_testing(struct volume_memory *m, const struct local_server *s,
-                                          enum volume_use use)
+[[noreturn]] static void volume_keep_testing(struct volume_memory *m, const struct local_server *s,
+                                             enum volume_use use)
 {
     struct volume_test *t = &m->tests[use];
     char *dir = NULL; /* it is kept, because a failed volume no longer shows the binlog's index */
@@ -149,7 +149,7 @@ static _Noreturn void volume_keep_testing(struct volume_memory *m, const struct 
 }
 
 /* A file that cannot be examined counts as growing. */
-static _Noreturn void volume_watch_binlog(struct volume_memory *m, const struct local_server *s)
+[[noreturn]] static void volume_watch_binlog(struct volume_memory *m, const struct local_server *s)
 {
     struct stat before = {0};
     while (true) {

@@ -46,8 +46,8 @@ struct volume_history {
 };
 
 /* Runs as the server's user, in a new process, until that is killed. */
-_Noreturn void volumes_run_tester(struct volume_memory *m, const struct local_server *s,
-                                  size_t tester);
+[[noreturn]] void volumes_run_tester(struct volume_memory *m, const struct local_server *s,
+                                     size_t tester);
 /* Call it when a tester has ended. Its unfinished test would otherwise seem to hang. */
 void volumes_forget_tester(struct volume_memory *m, size_t tester);
 /* Renews the verdict. It reads only /sys and /proc. */

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_TOOLS_ROWS_LOG_WHEN_H
 #define HOLDFAST_TOOLS_ROWS_LOG_WHEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WHEN_FORMS \

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_TOOLS_ROWS_VERIFY_LINES_H
 #define HOLDFAST_TOOLS_ROWS_VERIFY_LINES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct lines {

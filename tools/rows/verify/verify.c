@@ -32,7 +32,7 @@ enum {
 /* A partial pass may end with a pass over all definitions, whose places begin with this. */
 static const char LAST_PART = '~';
 
-_Static_assert((int)PASS_PLACE_SIZE < (int)VERIFY_PLACE_SIZE, "the record must hold a place");
+static_assert((int)PASS_PLACE_SIZE < (int)VERIFY_PLACE_SIZE, "the record must hold a place");
 
 struct verifying {
     const struct verify_options *options;
