@@ -83,7 +83,7 @@ bool cluster_majority_time(const struct cluster *c, uint64_t without, struct maj
     }
     size_t needed = voters / 2;
     *time = needed && n >= needed ? (struct majority_time){trips[needed - 1], writes[needed - 1]}
-                                  : (struct majority_time){0};
+                                  : (struct majority_time){};
     return n >= needed;
 }
 
@@ -96,7 +96,7 @@ static uint64_t cluster_stalled_ns(const struct cluster *c)
 
 void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
 {
-    struct cluster_contact contact = {0};
+    struct cluster_contact contact = {};
     struct majority_time majority;
     if (c->handler->contact) {
         c->handler->contact(c->owner, &contact);

@@ -88,7 +88,7 @@ static unsigned election_rank(const struct cluster *c, const struct cluster_spee
  * latest round trip was much longer, so it lets the next voter go first. */
 static uint64_t election_yield_ns(const struct cluster *c)
 {
-    struct cluster_contact contact = {0};
+    struct cluster_contact contact = {};
     if (c->handler->contact) {
         c->handler->contact(c->owner, &contact);
     }

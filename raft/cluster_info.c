@@ -49,7 +49,7 @@ const struct raft_server *cluster_server(const struct cluster *c, uint64_t id)
 
 uint64_t cluster_server_incarnation(const struct raft_server *server)
 {
-    struct formation_member m = {0};
+    struct formation_member m = {};
     return server && !formation_address_parse(server->address, &m) ? m.incarnation : 0;
 }
 

@@ -92,7 +92,7 @@ static const struct field load_fields[] = {F(u8, speed.saturation)};
 
 struct cluster_watch cluster_own_watch(const struct cluster *c)
 {
-    struct cluster_watch watch = {0};
+    struct cluster_watch watch = {};
     if (c->handler->watch) {
         c->handler->watch(c->owner, &watch);
     }

@@ -113,7 +113,7 @@ static bool is_worse_for_service(const struct cluster_watch *other, const struct
  * removed or demoted do not count. */
 static bool successor_next(const struct cluster *c, unsigned *at, struct successor *out)
 {
-    static const struct cluster_speed unknown = {0};
+    static const struct cluster_speed unknown = {};
     const struct raft_configuration *members = core_members(c->core);
     while (*at < members->n) {
         const struct raft_server *s = &members->servers[(*at)++];
@@ -162,7 +162,7 @@ typedef bool successor_filter(const struct cluster *c, const struct successor *s
 static struct successor successor_best(const struct cluster *c, successor_filter *filter,
                                        const struct cluster_speed *own)
 {
-    struct successor best = {0}, s;
+    struct successor best = {}, s;
     for (unsigned at = 0; successor_next(c, &at, &s);) {
         if ((!filter || filter(c, &s, own)) && (!best.id || successor_is_better(&s, &best))) {
             best = s;

@@ -26,7 +26,7 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
     for (size_t i = 0; i < found->n && !rv && level <= ours; i++) {
         const struct wal_record *r = &found->records[i];
         struct entry_head head;
-        struct entry_member m = {0};
+        struct entry_member m = {};
         rv = r->type == RAFT_COMMAND ? entry_read(r->data, r->len, &head, &c) : E_NOTFOUND;
         has_lower_level |= !rv && head.level < LEVEL_OLDEST;
         if (!rv && r->index > rio_snapshot_index(rio) && state_entry_is_obsolete(&head, c)) {

@@ -632,7 +632,7 @@ bool net_send_parts(struct cluster *c, uint64_t id, struct buf *head, struct spa
 
 bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame)
 {
-    return net_send_parts(c, id, frame, (struct span){0});
+    return net_send_parts(c, id, frame, (struct span){});
 }
 
 size_t net_others(void *owner, uint64_t *ids, size_t max)

@@ -86,7 +86,7 @@ static int recover_check(const struct recover *r, struct errmsg *em)
 {
     const struct formation *f = &r->formation;
     const struct raft_server *me = configuration_find(&r->configuration, f->self);
-    struct formation_member m = {0};
+    struct formation_member m = {};
     if (f->phase == FORMATION_ALONE) {
         return 0;
     }
@@ -175,7 +175,7 @@ void recover_close(struct recover *r)
 int recover_force(struct recover *r, struct errmsg *em)
 {
     const struct raft_server *me = configuration_find(&r->configuration, r->formation.self);
-    struct formation_member m = {0};
+    struct formation_member m = {};
     if (r->formation.phase != FORMATION_ALONE) {
         CHECK(me && !formation_address_parse(me->address, &m)); /* checked by recover_open */
         formation_alone(&r->formation, m.address, r->state->members.counter + 1);
@@ -186,7 +186,7 @@ int recover_force(struct recover *r, struct errmsg *em)
 static int recover_put_configuration(uint64_t id, const char *address, struct wal_record *record)
 {
     struct raft_configuration configuration;
-    struct raft_buffer bytes = {0};
+    struct raft_buffer bytes = {};
     raft_configuration_init(&configuration);
     int rv = raft_configuration_add(&configuration, id, address, RAFT_VOTER);
     rv = rv ? rv : raft_configuration_encode(&configuration, &bytes);
@@ -227,7 +227,7 @@ int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em)
 {
     struct recover log = {.rio = rio};
     struct wal_record records[RECORDS];
-    struct raft_buffer bytes = {0};
+    struct raft_buffer bytes = {};
     LOCAL_BUF(plan, ENTRY_MAX);
     LOCAL_BUF(pause, ENTRY_MAX);
     size_t n = 0;

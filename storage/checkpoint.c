@@ -68,7 +68,7 @@ static bool checkpoint_is_plausible(const struct checkpoint *cp)
 /* Would the checksum be right if the file had this program's version? */
 static bool has_damaged_version(const uint8_t *data, size_t n)
 {
-    uint8_t bytes[CHECKPOINT_SIZE] = {0};
+    uint8_t bytes[CHECKPOINT_SIZE] = {};
     memcpy(bytes, data, n < sizeof bytes ? n : sizeof bytes);
     le_put(bytes + 4, CHECKPOINT_VERSION, 2);
     struct cur sum = cur_of(bytes + sizeof bytes - 4, 4);
@@ -77,7 +77,7 @@ static bool has_damaged_version(const uint8_t *data, size_t n)
 
 int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct errmsg *em)
 {
-    *cp = (struct checkpoint){0};
+    *cp = (struct checkpoint){};
     if (n < 8 || memcmp(data, CHECKPOINT_MAGIC, 4) != 0) {
         return err_set(em, E_CORRUPT, "not a checkpoint file");
     }
@@ -90,7 +90,7 @@ int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct 
             "format version %u, but this holdfastd supports %d; install the holdfastd that wrote it",
             (unsigned)version, CHECKPOINT_VERSION);
     }
-    struct checkpoint got = {0};
+    struct checkpoint got = {};
     uint16_t zero = cur_u16(&c);
     fields_get(&c, &got, FIELDS(checkpoint_fields));
     uint32_t sum = cur_u32(&c);
@@ -154,7 +154,7 @@ int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *
                     struct filelist **files, struct filelist **later, bool *torn, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/checkpoint", binlog_dir);
-    *cp = (struct checkpoint){0};
+    *cp = (struct checkpoint){};
     *files = *later = NULL;
     *torn = false;
     LOCAL_BUF(data, LIST_MAX);

@@ -219,7 +219,7 @@ void index_find_position(const void *data, size_t n, uint64_t era, const char *n
 {
     struct index_walk w;
     struct index_record record;
-    *place = (struct index_place){0};
+    *place = (struct index_place){};
     if (index_walk_begin(&w, data, n, era, name, NULL)) {
         return;
     }
@@ -286,7 +286,7 @@ void index_find_gtid(const void *data, size_t n, uint64_t era, const char *name,
 {
     struct index_walk w;
     struct index_record record;
-    *place = (struct index_place){0};
+    *place = (struct index_place){};
     *state = NULL;
     if (flavour == FLAVOUR_NONE || index_walk_begin(&w, data, n, era, name, NULL)) {
         return;

@@ -64,7 +64,7 @@ void iterator_tell_damage(const struct iterator *r, int rv, const struct errmsg 
 
 static void forget_jump(struct iterator *r)
 {
-    r->jump = (struct index_place){0};
+    r->jump = (struct index_place){};
     gtid_set_free(r->jump_state);
     r->jump_state = NULL;
 }

@@ -300,7 +300,7 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
 {
     struct filelist *later = NULL;
     bool torn = false;
-    *cp = (struct checkpoint){0};
+    *cp = (struct checkpoint){};
     *files = NULL;
     int rv = env_make_dir(w->env, w->data_dir, "binlog", em);
     rv = rv ? rv : env_make_dir(w->env, w->data_dir, "index", em);

@@ -69,7 +69,7 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
                                   .cache_dir = mem_printf("%s/" CACHE_DIR, data_dir));
     *out = NULL;
     store->writer.store = store;
-    store->options = options ? *options : (struct store_options){0};
+    store->options = options ? *options : (struct store_options){};
     struct store_options *o = &store->options;
     o->index_step = o->index_step ? o->index_step : INDEX_STEP;
     o->index_block = o->index_block ? o->index_block : INDEX_BLOCK;

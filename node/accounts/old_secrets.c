@@ -176,7 +176,7 @@ static void marks_add(struct record_old_secrets *m, const struct secret *s)
 static struct secrets secrets_list_old(const struct control *control)
 {
     struct record_old_secrets m = marks_open(control);
-    struct secrets all = m.n ? secrets_list(control) : (struct secrets){0}, old = {.all = all.all};
+    struct secrets all = m.n ? secrets_list(control) : (struct secrets){}, old = {.all = all.all};
     for (size_t i = 0; i < all.n; i++) {
         if (marks_have(&m, &all.all[i]) && !(all.all[i].kind == SECRET_CLUSTER && old.n)) {
             old.all[old.n++] = all.all[i];

@@ -103,7 +103,7 @@ void sql_show_credentials(struct sql_call *call)
     if (is_one) {
         put_credential_row(call, table, address, with_passwords);
     }
-    for (struct login_cursor at = {0}; !is_one && login_policy_next_address(state, &at, address);) {
+    for (struct login_cursor at = {}; !is_one && login_policy_next_address(state, &at, address);) {
         put_credential_row(call, table, address, false);
     }
     reply_rows(call->reply, table);

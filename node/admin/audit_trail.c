@@ -214,7 +214,7 @@ void audit_trail_renew(struct audit_trail *t)
     }
     if (!t->sent.n) {
         t->sent = t->outbox;
-        t->outbox = (struct audit){0};
+        t->outbox = (struct audit){};
     }
     LOCAL_BUF(question, ENTRY_MAX);
     buf_u8(&question, CONTROL_AUDIT);

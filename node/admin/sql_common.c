@@ -83,7 +83,7 @@ bool sql_majority_confirms(struct sql_call *call)
 bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
 {
     const char *text = sql_take_public(call);
-    *addr = (struct env_addr){0};
+    *addr = (struct env_addr){};
     return text &&
            ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
             sql_fail(call, ERROR_step_refused, "invalid address '%.64s'", text));

@@ -341,7 +341,7 @@ static void wait_on_loop(struct sql_call *call, const struct gtid *gtid, uint64_
         return;
     }
     w->waiters[w->n++] = (struct waiter){
-        .request = call->request, .gtid = gtid ? *gtid : (struct gtid){0}, .until = until};
+        .request = call->request, .gtid = gtid ? *gtid : (struct gtid){}, .until = until};
     call->later = true;
     /* check_waiters() then computes when it must run again */
     check_soon(w);

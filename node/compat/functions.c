@@ -64,14 +64,14 @@ static void function_ifnull(struct sql_call *call, struct sql_value *value)
 {
     struct sql_value *from = call->args[0].text ? &call->args[0] : &call->args[1];
     *value = *from;
-    *from = (struct sql_value){0};
+    *from = (struct sql_value){};
 }
 
 static void function_if(struct sql_call *call, struct sql_value *value)
 {
     struct sql_value *from = sql_value_int(&call->args[0]) ? &call->args[1] : &call->args[2];
     *value = *from;
-    *from = (struct sql_value){0};
+    *from = (struct sql_value){};
 }
 
 /* The result is NULL if one of the arguments is NULL. */
@@ -95,7 +95,7 @@ static void function_concat(struct sql_call *call, struct sql_value *value)
 /* Reads "2026-12-18 10:00:00" or "10:00:00" as seconds. */
 static bool read_date_or_time(const char *text, bool *has_date, int64_t *seconds)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     const char *end = text ? strptime(text, "%Y-%m-%d %H:%M:%S", &tm) : NULL;
     *has_date = end != NULL;
     if (text && !end) {

@@ -186,7 +186,7 @@ void sql_do(struct sql_call *call)
 {
     bool ok = true;
     do {
-        struct sql_value value = {0};
+        struct sql_value value = {};
         ok = sql_expr(call, &value);
         sql_value_free(&value);
     } while (ok && sql_take_mark(call, ","));

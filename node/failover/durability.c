@@ -74,7 +74,7 @@ static enum standby durability_best_standby(const struct state *state)
     enum standby best = STANDBY_NONE;
     const struct record_server *s;
     for (size_t at = 0; best != STANDBY_READY && (s = servers_next(state, &at));) {
-        struct check_set set = {0};
+        struct check_set set = {};
         struct failed_check failed;
         if (!s->candidate || !s->address[0]) {
             continue;

@@ -98,7 +98,7 @@ static void fence_repeat_if_idle(struct failover *f)
 void fence_renew(struct failover *f)
 {
     const struct state *state = failover_state(f);
-    struct record_fence old = fence_read(f), now = {0};
+    struct record_fence old = fence_read(f), now = {};
     uint64_t wall_s = env_wall(f->loop) / 1000000;
     struct source_status link;
     struct monitor_report report;
@@ -167,7 +167,7 @@ static struct record_fence fence_current(const struct failover *f)
         }
         is_of_source = h->end.era && h->end.era == checked_era && h->from_id == source_id;
     }
-    return is_of_source ? r : (struct record_fence){0};
+    return is_of_source ? r : (struct record_fence){};
 }
 
 /* The names of a server's files differ only in a number, which may gain a digit.

@@ -38,7 +38,7 @@ enum {
     HURRIED_LOOK_MS = 10 /* the same, while clients may be waiting for a new source */
 };
 
-static_assert(sizeof(struct command_line){0}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
+static_assert(sizeof(struct command_line){}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
               "a command line must hold its options and all replicas");
 
 struct jobs {

@@ -39,7 +39,7 @@ static bool next_candidate(const struct failover *f, struct candidate_walk *c)
 static void reach_measure(struct failover *f)
 {
     uint64_t answering = 0, fit = 0;
-    for (struct candidate_walk c = {0}; failover_is_automatic(f) && next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; failover_is_automatic(f) && next_candidate(f, &c);) {
         enum replication_state seen = roster_sighting(f->control, c.server->server_id)->state;
         if (seen == REPLICATION_UNKNOWN || seen == REPLICATION_UNREACHABLE) {
             continue;
@@ -61,7 +61,7 @@ static struct blind_voter reach_find_blind(const struct reach *r, uint64_t id)
             return r->blind[i];
         }
     }
-    return (struct blind_voter){0};
+    return (struct blind_voter){};
 }
 
 /* Notes since when each voter has missed a candidate that another voter reaches. */
@@ -76,7 +76,7 @@ static void reach_note_blind(struct failover *f, const struct voters *voters)
         const struct cluster_member_info *m = &voters->infos[i];
         uint64_t missed = i < voters->n && m->watch.is_known ? by_any & ~m->watch.reached : 0;
         struct blind_voter known = missed ? reach_find_blind(&before, m->id)
-                                          : (struct blind_voter){0};
+                                          : (struct blind_voter){};
         f->reach.blind[i] = (struct blind_voter){
             missed ? m->id : 0, missed, known.missed & missed ? known.since : env_now(f->loop)};
     }
@@ -86,7 +86,7 @@ const char *failover_missed_candidate(const struct failover *f, uint64_t node_id
 {
     struct blind_voter blind = reach_find_blind(&f->reach, node_id);
     bool lasts = f->ticking && env_now(f->loop) - blind.since >= BLIND_S * ENV_S;
-    for (struct candidate_walk c = {0}; lasts && next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; lasts && next_candidate(f, &c);) {
         if (c.bit & blind.missed) {
             return c.server->address;
         }
@@ -109,7 +109,7 @@ void reach_tend(struct failover *f, const struct voters *voters)
 
 bool reach_hears_guard(const struct failover *f)
 {
-    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; next_candidate(f, &c);) {
         if (monitor_get_barrier(f->monitor, c.server->server_id).guard.is_known) {
             return true;
         }
@@ -119,7 +119,7 @@ bool reach_hears_guard(const struct failover *f)
 
 bool reach_has_healthy_candidate(const struct failover *f)
 {
-    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; next_candidate(f, &c);) {
         struct guard_report guard = monitor_get_barrier(f->monitor, c.server->server_id).guard;
         if (f->reach.tried & c.bit && guard.is_known && guard.health == VOLUME_HEALTHY) {
             return true;
@@ -130,7 +130,7 @@ bool reach_has_healthy_candidate(const struct failover *f)
 
 bool reach_has_current_candidate(const struct failover *f)
 {
-    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; next_candidate(f, &c);) {
         const struct sighting *seen = roster_sighting(f->control, c.server->server_id);
         if (f->reach.reached & c.bit && seen->has_lag && !seen->lag) {
             return true;
@@ -152,7 +152,7 @@ struct best_candidate reach_find_best(const struct failover *f, const struct vot
 {
     const struct state *state = failover_state(f);
     struct best_candidate best = {.proof = PROOF_UNFIT};
-    for (struct candidate_walk c = {0}; next_candidate(f, &c);) {
+    for (struct candidate_walk c = {}; next_candidate(f, &c);) {
         const struct sighting *seen = roster_sighting(f->control, c.server->server_id);
         struct best_candidate this = {.server = c.server, .lag_s = seen->has_lag ? seen->lag : 0};
         this.proof = servers_fitness_despite(state, c.server->server_id, CHECK_lag) != FIT_NOW

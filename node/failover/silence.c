@@ -315,7 +315,7 @@ void silence_settings_changed(struct failover *f)
     const struct state *state = failover_state(f);
     const struct source_change *h = source_change_owns_source(state) ? source_change_newest(state)
                                                                      : NULL;
-    struct env_addr address = {0};
+    struct env_addr address = {};
     if (silence_is_watched(f) && h) {
         snprintf(address.host, sizeof address.host, "%s", h->from_host);
         address.port = h->from_port;

@@ -468,7 +468,7 @@ static void read_channel(struct sql_call *call)
 
 void sql_change_source(struct sql_call *call)
 {
-    struct source_request change = {0};
+    struct source_request change = {};
     while (read_source_option(call, &change) && sql_take_mark(call, ",")) {
     }
     read_channel(call);

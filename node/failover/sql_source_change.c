@@ -225,7 +225,7 @@ static void abandon_source_change(struct sql_call *call, const struct source_cha
 
 void sql_alter_source_change(struct sql_call *call)
 {
-    struct entry_source_change e = {0};
+    struct entry_source_change e = {};
     struct source_change *with = &e.with;
     bool is_catching_up = false;
     sql_read_number(call, &with->number);

@@ -199,7 +199,7 @@ void certificate_close(struct certificate *c)
     tls_ctx_free(c->tls);
     auth_rsa_free(c->rsa);
     mem_free(c->next);
-    *c = (struct certificate){0};
+    *c = (struct certificate){};
 }
 
 struct pem_request *certificate_read(struct env *loop, const struct config *config, pem_done *done,

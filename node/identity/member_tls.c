@@ -64,8 +64,8 @@ static int derive_key(const struct config *config, struct span secret, struct tl
 static int use_member_secret(const struct config *config, struct member_keys *keys,
                              struct errmsg *em)
 {
-    struct tls_psk psks[2] = {{0}};
-    struct seal_key other = {0};
+    struct tls_psk psks[2] = {{}};
+    struct seal_key other = {};
     int rv = derive_key(config, keys->file.current, &psks[0], &keys->seal_key, em);
     if (!rv && keys->file.other.len) {
         rv = derive_key(config, keys->file.other, &psks[1], &other, em);

@@ -82,7 +82,7 @@ static int check_is_own(const struct config *config, const uint16_t ports[CLUSTE
     const char *slash = strrchr(config->path, '/');
     LOCAL_STR(pattern) = mem_printf("%.*s*.conf", slash ? (int)(slash + 1 - config->path) : 0,
                                     config->path);
-    glob_t found = {0};
+    glob_t found = {};
     int rv = 0;
     (void)glob(pattern, 0, NULL, &found);
     for (size_t i = 0; !rv && i < found.gl_pathc; i++) {

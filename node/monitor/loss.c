@@ -155,7 +155,7 @@ struct loss loss_stored(const struct records *records, const char *source)
 {
     const struct record_counters *c = &records_get(records, RECORD_COUNTERS)->counters;
     if (!c->source[0] || strcmp(c->source, source) != 0) {
-        return (struct loss){0};
+        return (struct loss){};
     }
     return (struct loss){.protected_once = true, .yes_tx = c->yes_tx, .no_tx = c->no_tx};
 }

@@ -82,7 +82,7 @@ void monitor_propose_record(struct monitor *m, const struct record *record)
 static void monitor_drop_client(struct monitor *m)
 {
     client_free(&m->client);
-    m->counters = (struct source_counters){0};
+    m->counters = (struct source_counters){};
     m->hanging_since = 0;
     m->answering = false;
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT, "the source does not answer");
@@ -321,7 +321,7 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
 struct source_activity monitor_get_activity(const struct monitor *m)
 {
     bool is_current = m->load.server_id == servers_source_id(cluster_state(m->cluster));
-    return is_current ? m->activity : (struct source_activity){0};
+    return is_current ? m->activity : (struct source_activity){};
 }
 
 /* The facts for a verdict, with the values that they point to. */
@@ -385,18 +385,18 @@ static void monitor_begin_anew(struct monitor *m)
 {
     monitor_drop_client(m);
     m->checking = false;
-    m->last = m->running = (struct setting_checks){0};
+    m->last = m->running = (struct setting_checks){};
     m->checked_wall = m->check_at = m->retry_at = m->link_since = m->check_after = m->abandoned = 0;
     m->redo_since = m->redo_wait_s = 0;
     m->error[0] = 0;
     m->old_dumps = m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
-    m->load = (struct monitor_load){0};
-    m->activity = (struct source_activity){0};
+    m->load = (struct monitor_load){};
+    m->activity = (struct source_activity){};
     monitor_forget_lock(m);
     monitor_forget_proof(m);
     monitor_forget_window_target(m);
-    m->loss = (struct loss){0};
+    m->loss = (struct loss){};
     m->address[0] = 0; /* so the counters in `loss` are read again from the replicated state */
 }
 

@@ -119,7 +119,7 @@ void monitor_measure_activity(struct monitor *m)
     if (server_id != m->load.server_id) { /* the other observers start afresh during this tick */
         m->load.server_id = server_id;
         m->load.asked_at = 0;
-        m->activity = (struct source_activity){0};
+        m->activity = (struct source_activity){};
         return;
     }
     if (link.transactions != m->load.link_transactions ||

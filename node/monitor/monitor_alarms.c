@@ -274,7 +274,7 @@ static void forget_protection(struct monitor *m, const struct alarm *window)
     if (!m->proposals && records_get(records, RECORD_COUNTERS)->counters.source[0]) {
         monitor_propose_record(m, &(struct record){.kind = RECORD_COUNTERS});
     }
-    m->loss = (struct loss){0};
+    m->loss = (struct loss){};
     watch_other_clients(m, m->counters.clients);
 }
 

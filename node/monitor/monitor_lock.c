@@ -105,7 +105,7 @@ void monitor_forget_lock(struct monitor *m)
         m->load.abandoned_at = env_now(m->loop);
     }
     client_free(&m->lock.client);
-    m->lock = (struct monitor_lock){0};
+    m->lock = (struct monitor_lock){};
 }
 
 void monitor_tend_lock(struct monitor *m, struct source_activity *activity)

@@ -313,7 +313,7 @@ void monitor_forget_proof(struct monitor *m)
 {
     monitor_cancel_probe(m, 0, "");
     gtid_set_free(m->probe.proved_held);
-    m->probe = (struct monitor_probe){0};
+    m->probe = (struct monitor_probe){};
 }
 
 void monitor_tend_probe(struct monitor *m)

@@ -180,7 +180,7 @@ static void counters_answered(void *owner, int status, const struct result *r)
     const struct gtid_set *held;
     m->load.asked_at = 0;
     if (status) {
-        m->counters = (struct source_counters){0};
+        m->counters = (struct source_counters){};
     } else {
         monitor_note_counters(m, r);
         counters_read(&m->counters, r);

@@ -55,14 +55,14 @@ struct process_summary monitor_get_summary(const struct monitor *m)
 {
     const struct monitor_sessions *s = &m->sessions;
     bool is_valid = env_now(m->loop) - s->seen_at < sessions_interval(m) + VALID_S * ENV_S;
-    return is_valid && s->seen.sees_others ? s->seen : (struct process_summary){0};
+    return is_valid && s->seen.sees_others ? s->seen : (struct process_summary){};
 }
 
 struct sessions_report monitor_get_sessions(const struct monitor *m)
 {
     const struct monitor_sessions *s = &m->sessions;
     uint64_t now = env_now(m->loop);
-    struct sessions_report report = {0};
+    struct sessions_report report = {};
     if (!s->is_privileged || !sessions_are_probed(m)) {
         return report;
     }
@@ -171,7 +171,7 @@ static void sessions_connect(struct monitor *m)
 static struct env_addr sessions_address(const struct monitor *m, const struct source_status *link)
 {
     const struct state *state = cluster_state(m->cluster);
-    struct env_addr address = {0};
+    struct env_addr address = {};
     if (!state->source.running || m->load.is_node) {
         return address;
     }

@@ -125,7 +125,7 @@ static struct blocker session_as_blocker(const struct result *list, size_t row, 
 static struct blocker find_lock_holder(const struct result *list, uint64_t holder_id,
                                        uint64_t guessed_id, uint64_t lock_s)
 {
-    struct blocker guess = {0};
+    struct blocker guess = {};
     uint64_t nearest = UINT64_MAX;
     for (size_t row = 0; row < list->nrows; row++) {
         uint64_t id = cell_number(list, row, ID), seconds = cell_number(list, row, SECONDS);
@@ -162,7 +162,7 @@ static void find_busiest_account(struct process_summary *summary, const struct r
         n = i && !strcmp(users[i], users[i - 1]) ? n + 1 : 1;
         if (n > summary->busiest_sessions) {
             summary->busiest_sessions = n;
-            summary->busiest = (struct blocker){0};
+            summary->busiest = (struct blocker){};
             strncat(summary->busiest.user, users[i], PROCESS_USER_SIZE - 1);
         }
     }
@@ -195,7 +195,7 @@ bool process_list_summarize(struct process_summary *summary, const struct result
     }
     const struct process_summary before = *summary;
     uint64_t lock_s = context->locked_s, binlog_read_s = 0;
-    *summary = (struct process_summary){0};
+    *summary = (struct process_summary){};
     for (size_t row = 0; row < list->nrows; row++) {
         enum activity activity = session_activity(list, row);
         summary->sees_others = summary->sees_others ||

@@ -74,7 +74,7 @@ static void note_symptom(struct writes_history *h, enum symptom symptom, uint64_
     } else if (e->seen && ++e->absent < SYMPTOM_ROWS[symptom].linger_s) {
         e->age++;
     } else {
-        *e = (struct episode){0};
+        *e = (struct episode){};
     }
 }
 
@@ -121,12 +121,12 @@ static void note_slowness(struct writes_history *h, const struct source_activity
     bool is_stalled = seconds >= STALLED_S || (has_outage && is_established(h, SYMPTOM_SLOW));
     note_symptom(h, SYMPTOM_STALLED, is_stalled, NULL);
     if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
-        h->episodes[SYMPTOM_STALLED] = (struct episode){0};
+        h->episodes[SYMPTOM_STALLED] = (struct episode){};
     }
     bool commits = a->is_sampled && a->quiet_s < (a->probes ? QUIET_S : 1);
     h->prompt = commits && !is_slow && !a->has_slow_probe ? h->prompt + 1 : 0;
     if (h->prompt >= PROMPT_S || !h->episodes[SYMPTOM_SLOW].seen) {
-        h->episodes[SYMPTOM_SLOW] = h->episodes[SYMPTOM_STALLED] = (struct episode){0};
+        h->episodes[SYMPTOM_SLOW] = h->episodes[SYMPTOM_STALLED] = (struct episode){};
         h->explanation = WRITES_none;
     }
 }
@@ -135,7 +135,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
 {
     const struct source_activity *a = &f->source;
     if (!f->is_leader || !f->is_followed || f->is_changing) {
-        *h = (struct writes_history){0};
+        *h = (struct writes_history){};
         return;
     }
     h->has_outage = f->outage_s && (h->has_outage || !f->is_routine);
@@ -150,7 +150,7 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, NULL);
     note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, NULL);
     if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
-        h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){0}; /* short locks are common */
+        h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){}; /* short locks are common */
     }
     bool tries_to_write = a->new_writes || a->sessions.old_writers ||
                           (is_blind && a->running >= HIDDEN_STATEMENTS);

@@ -67,7 +67,7 @@ static void show_members(const struct recover *r)
 {
     const char *title = "members";
     for (const struct raft_server *s = next_member(r, 0); s; s = next_member(r, s->id)) {
-        struct formation_member m = {0};
+        struct formation_member m = {};
         (void)formation_address_parse(s->address, &m);
         printf("  %-12s %llu  %s  %s%s\n", title, s->id, m.address, role_text(s->role),
                s->id == r->formation.self ? ", this node" : "");
@@ -120,7 +120,7 @@ struct voters {
 
 static struct voters count_voters(const struct recover *r)
 {
-    struct voters v = {0};
+    struct voters v = {};
     size_t at = 0, left;
     for (unsigned i = 0; i < r->configuration.n; i++) {
         const struct raft_server *s = &r->configuration.servers[i];
@@ -143,7 +143,7 @@ static struct voters count_voters(const struct recover *r)
 static void show_known_members(const struct recover *r)
 {
     for (const struct raft_server *s = next_member(r, 0); s; s = next_member(r, s->id)) {
-        struct formation_member m = {0};
+        struct formation_member m = {};
         const struct known_log *row = formation_address_parse(s->address, &m)
                                           ? NULL
                                           : known_logs_of(rio_known_logs(r->rio), s->id,
@@ -259,7 +259,7 @@ static int check_is_data_dir(const char *dir, struct errmsg *em)
 static int recover_in_env(struct env *env, const char *dir, bool yes)
 {
     struct errmsg em;
-    struct identity id = {0};
+    struct identity id = {};
     struct recover r;
     if (identity_read(env, dir, &id, &em)) {
         return report_refusal(em.text);

@@ -51,7 +51,7 @@ static int print_events(struct cur *body)
     struct entry_events e;
     int rv = entry_read_events(body, &e);
     if (!rv) {
-        struct store_txn txn = {0};
+        struct store_txn txn = {};
         struct cur txns = e.txns;
         size_t n = 0;
         while (entry_txn_next(&txns, &txn)) {
@@ -325,7 +325,7 @@ static int print_state(struct cur *c)
 static int print_snapshot(struct env *env, const char *path)
 {
     char dir[PATH_BYTES];
-    struct snapshot s = {0};
+    struct snapshot s = {};
     struct errmsg em;
     parent_directory(path, dir, sizeof dir);
     if (snapshot_read(env, dir,

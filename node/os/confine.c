@@ -136,13 +136,13 @@ static int landlock_apply(const struct confinement *c, struct errmsg *em)
 static bool confine_drop_capabilities(void)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[2] = {{0}};
+    struct __user_cap_data_struct sets[2] = {{}};
     if (syscall(SYS_capget, &header, sets)) {
         return false;
     }
     uint32_t kept = geteuid() ? 0 : sets[0].permitted & 1u << CAP_DAC_OVERRIDE;
     sets[0] = (struct __user_cap_data_struct){.effective = kept, .permitted = kept};
-    sets[1] = (struct __user_cap_data_struct){0};
+    sets[1] = (struct __user_cap_data_struct){};
     return !syscall(SYS_capset, &header, sets);
 }
 

@@ -371,7 +371,7 @@ struct judge_question { /* a question of this node that was sent to the leader *
 static void leader_judged(void *arg, int status, struct cur *answer)
 {
     struct judge_question *q = arg;
-    struct judge_verdict verdict = {0};
+    struct judge_verdict verdict = {};
     char unknown[200] = "";
     if (!status) {
         verdict.refused = cur_u8(answer);

@@ -99,7 +99,7 @@ struct disk_need disk_own_need(const struct control *control)
     struct disk_use disk = disk_use(control);
     return disk.left < room_wanted(disk)
                ? disk_judge(disk, disk_binlog_bytes(cluster_state(control->cluster)))
-               : (struct disk_need){0};
+               : (struct disk_need){};
 }
 
 struct disk_need disk_cluster_need(const struct control *control)
@@ -107,13 +107,13 @@ struct disk_need disk_cluster_need(const struct control *control)
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX);
     size_t voters = 0, with_room = 0;
-    struct disk_need most = {0};
+    struct disk_need most = {};
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         /* a member that is copying files gets no purge, so its disk would not get emptier */
         bool counts = m->reported && m->age < REPORT_VALID_S * ENV_S && !m->to_fetch;
         struct disk_need need = m->self  ? disk_own_need(control)
                                 : counts ? m->need.disk
-                                         : (struct disk_need){0};
+                                         : (struct disk_need){};
         most.wanted = need.wanted > most.wanted ? need.wanted : most.wanted;
         most.urgent = need.urgent > most.urgent ? need.urgent : most.urgent;
         most.keep = need.keep && (!most.keep || need.keep < most.keep) ? need.keep : most.keep;

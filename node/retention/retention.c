@@ -506,7 +506,7 @@ static void check_retention(struct env_timer *timer)
 static void check_disks(struct env_timer *timer)
 {
     struct retention *r = CONTAINER_OF(timer, struct retention, disk_timer);
-    struct disk_need need = r->leading ? disk_cluster_need(r->control) : (struct disk_need){0};
+    struct disk_need need = r->leading ? disk_cluster_need(r->control) : (struct disk_need){};
     /* During a switchover or a failover the source is read even if the disks are nearly full.
      * Otherwise the change could not finish. Clients write little meanwhile. */
     source_wait_for_room(r->control->source,

@@ -151,7 +151,7 @@ struct archive_lag uploaders_lag(const struct control *control)
     const struct record_archive *a = state_archive(state);
     struct filelist_file from;
     if (!uploaders_have_work(control)) {
-        return (struct archive_lag){0};
+        return (struct archive_lag){};
     }
     size_t next = state_archive_next(state), local = filelist_first_local(state->files);
     filelist_get(state->files, next > local ? next : local, &from);

@@ -95,7 +95,7 @@ bool dump_filter_checks_server(struct dump *d)
     }
     char text[64];
     struct sql_statement *statement = NULL;
-    struct reply reply = {0};
+    struct reply reply = {};
     struct sql_session node = {.env = s->env,
                                .view = s->worker->view,
                                .vars = s->sql.vars,

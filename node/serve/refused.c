@@ -34,7 +34,7 @@ void refused_passed(struct refused *r, const char *user, const char *host)
 {
     struct refused_client *c = refused_find(r, user, host);
     if (c) {
-        *c = (struct refused_client){0};
+        *c = (struct refused_client){};
     }
 }
 

@@ -758,7 +758,7 @@ int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socke
     serve->anchor->throttle = throttle_new();
     pthread_mutex_init(&serve->anchor->throttle_lock, NULL);
     serve->anchor->budget.connections_max = serve->sessions_max;
-    serve_set_limits(serve, &(struct serve_limits){0});
+    serve_set_limits(serve, &(struct serve_limits){});
     int rv = open_listeners(serve, tcp, socket, em);
     if (rv) {
         close_listeners(serve);

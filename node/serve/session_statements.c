@@ -60,7 +60,7 @@ void session_drop_rest(struct session *s)
 {
     mem_free(s->batch.text);
     mem_free(s->batch.ends);
-    s->batch = (struct session_batch){0};
+    s->batch = (struct session_batch){};
 }
 
 void session_run_rest(struct session *s)

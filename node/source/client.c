@@ -118,7 +118,7 @@ void client_link_close(struct client_link *link)
     client_auth_free(link->auth);
     wire_free(link->wire);
     tls_ctx_free(link->tls);
-    *link = (struct client_link){0};
+    *link = (struct client_link){};
 }
 
 static void client_destroy(struct client *c)
@@ -387,7 +387,7 @@ struct client *client_open_with(struct env *loop, const struct source_settings *
                                 const struct env_addr *addr, uint32_t caps,
                                 const struct client_handler *handler, void *owner)
 {
-    static const struct tls_files none = {0};
+    static const struct tls_files none = {};
     struct client *c = MEM_NEW(struct client, .loop = loop, .trust = *trust, .addr = *addr,
                                .handler = handler, .owner = owner);
     /* Not in the initializer above, which would leave a copy of the password on the stack. */
@@ -542,7 +542,7 @@ struct client_link client_unwrap(struct client *c, const struct env_stream_handl
     struct client_link link = c->link;
     CHECK(c->phase == CLIENT_IDLE);
     env_stream_set_owner(link.stream, handler, owner);
-    c->link = (struct client_link){0};
+    c->link = (struct client_link){};
     c->freed = true;
     if (!c->inside) {
         client_destroy(c);

@@ -170,7 +170,7 @@ void source_ready_close(struct source_ready *r)
     }
     r->candidate = 0;
     r->reach = CLUSTER_REACH_UNKNOWN;
-    r->round_trips = (struct recent){0};
+    r->round_trips = (struct recent){};
     r->heard_at = r->heard_since = 0;
 }
 

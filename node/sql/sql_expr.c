@@ -29,7 +29,7 @@ struct sql_value sql_value_number(int64_t n)
 void sql_value_free(struct sql_value *value)
 {
     mem_free(value->text);
-    *value = (struct sql_value){0};
+    *value = (struct sql_value){};
 }
 
 /* Servers convert a text to a number in the same way: they read the digits at its beginning. */
@@ -77,7 +77,7 @@ static bool expr_read_call(struct sql_call *call, struct sql_value *value)
 {
     const struct sql_token *token = sql_take(call);
     bool bare = sql_is_word(token, "CURRENT_USER") || sql_is_word(token, "CURRENT_TIMESTAMP");
-    struct sql_value args[SQL_ARGS_MAX] = {{0}};
+    struct sql_value args[SQL_ARGS_MAX] = {{}};
     size_t n = 0;
     bool ok;
     if (sql_take_mark(call, "(")) {
@@ -218,7 +218,7 @@ static bool expr_read_binary(struct sql_call *call, size_t level, struct sql_val
         return false;
     }
     for (const char *mark = take_operator(call, level); mark; mark = take_operator(call, level)) {
-        struct sql_value right = {0};
+        struct sql_value right = {};
         if (!expr_read_binary(call, level + 1, &right)) {
             sql_value_free(&right);
             return false;
@@ -235,7 +235,7 @@ static bool expr_read_binary(struct sql_call *call, size_t level, struct sql_val
 
 bool sql_expr(struct sql_call *call, struct sql_value *value)
 {
-    *value = (struct sql_value){0};
+    *value = (struct sql_value){};
     if (!expr_enter_level(call)) {
         return false;
     }

@@ -108,7 +108,7 @@ static bool filter_match_condition(struct sql_call *call, struct sql_filter *fil
 
 bool sql_filter_read(struct sql_call *call, struct sql_filter *filter)
 {
-    *filter = (struct sql_filter){0};
+    *filter = (struct sql_filter){};
     if (sql_take_word(call, "LIKE")) {
         filter->like = filter_read_pattern(call);
     } else if (sql_take_word(call, "WHERE")) {

@@ -307,7 +307,7 @@ static int lex_all(struct lexer *x)
 
 int sql_lex(const char *text, size_t n, struct sql_tokens *tokens, size_t *bad)
 {
-    *tokens = (struct sql_tokens){0};
+    *tokens = (struct sql_tokens){};
     const char *nul = n ? memchr(text, '\0', n) : NULL;
     if (nul) {
         *bad = (size_t)(nul - text);
@@ -328,7 +328,7 @@ void sql_tokens_free(struct sql_tokens *tokens)
 {
     mem_free(tokens->texts);
     mem_free(tokens->tokens);
-    *tokens = (struct sql_tokens){0};
+    *tokens = (struct sql_tokens){};
 }
 
 static char lower_char(char c)

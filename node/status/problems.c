@@ -111,7 +111,7 @@ static void writes_timer_fired(struct env_timer *timer)
     env_timer_start(timer, ENV_S);
     if (server_id != problems->writes_server_id) {
         problems->writes_server_id = server_id;
-        problems->writes = (struct writes_history){0};
+        problems->writes = (struct writes_history){};
     }
     writes_note(&problems->writes, &facts);
 }

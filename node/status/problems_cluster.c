@@ -741,7 +741,7 @@ static void find_account_problems(const struct control *control, struct problem_
     if (state_mode(state) == MODE_COPY) {
         return;
     }
-    for (struct login_cursor at = {0}; login_policy_next_address(state, &at, address);) {
+    for (struct login_cursor at = {}; login_policy_next_address(state, &at, address);) {
         const struct record_credential *c = credentials_find(state, address);
         bool is_listed = reads && login_policy_is_source(state, address);
         const char *fault =

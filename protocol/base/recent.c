@@ -11,7 +11,7 @@ static size_t recent_size(const struct recent *r)
 /* The value that would be at this place if the values were sorted. */
 static uint64_t recent_at_rank(const struct recent *r, size_t rank)
 {
-    uint64_t sorted[RECENT_MAX] = {0};
+    uint64_t sorted[RECENT_MAX] = {};
     for (size_t i = 0; i < recent_size(r); i++) {
         size_t at = i;
         for (; at && sorted[at - 1] > r->values[i]; at--) {

@@ -94,7 +94,7 @@ static size_t cut_rows_find_rows(const struct buf *list, struct span body)
 {
     enum { ID_BYTES = 6 }; /* the server may give the same table another id */
     struct cur c = cur_of(list->data, list->len);
-    for (struct span found = {0}, row; cut_rows_next(&c, &found, &row); found.len = 0) {
+    for (struct span found = {}, row; cut_rows_next(&c, &found, &row); found.len = 0) {
         if (found.len == body.len &&
             !memcmp(found.data + ID_BYTES, body.data + ID_BYTES, body.len - ID_BYTES)) {
             return list->len - cur_left(&c);

@@ -54,7 +54,7 @@ bool event_type_is_known(uint8_t type)
 int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg *em)
 {
     if (n < EVENT_HEADER_SIZE) {
-        *h = (struct event_header){0};
+        *h = (struct event_header){};
         return err_set(em, E_MALFORMED, "event header cut after %zu bytes", n);
     }
     h->timestamp = le_u32(p);

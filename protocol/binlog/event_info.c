@@ -96,7 +96,7 @@ static bool skip_status(struct cur *c, uint8_t code)
 struct event_session event_query_session(const struct event_query *q)
 {
     enum { SQL_MODE = 1, CHARSETS = 4 }; /* codes of status variables, in the order of the event */
-    struct event_session session = {0};
+    struct event_session session = {};
     struct cur status = cur_of(q->status.data, q->status.len);
     while (cur_left(&status) > 0) {
         uint8_t code = cur_u8(&status);

@@ -195,7 +195,7 @@ static int hold_event(struct filter *f, const struct fed_event *e, struct span h
 
 static int hold_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
-    return hold_event(f, e, (struct span){e->bytes, e->n}, (struct span){0}, false, em);
+    return hold_event(f, e, (struct span){e->bytes, e->n}, (struct span){}, false, em);
 }
 
 static int put_event(struct filter *f, const struct fed_event *e, struct span head,
@@ -208,7 +208,7 @@ static int put_event(struct filter *f, const struct fed_event *e, struct span he
 
 static int put_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
-    return put_event(f, e, (struct span){e->bytes, e->n}, (struct span){0}, em);
+    return put_event(f, e, (struct span){e->bytes, e->n}, (struct span){}, em);
 }
 
 static int show_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
@@ -229,7 +229,7 @@ static int hide_event(struct filter *f, const struct fed_event *e, struct errmsg
         return FILTER_TAKEN;
     }
     bool must_wait = filter_queue_first_held(&f->queue);
-    int rv = hold_event(f, e, (struct span){e->bytes, EVENT_HEADER_SIZE}, (struct span){0}, true,
+    int rv = hold_event(f, e, (struct span){e->bytes, EVENT_HEADER_SIZE}, (struct span){}, true,
                         em);
     if (!must_wait) {
         release_held(f);
@@ -243,7 +243,7 @@ static int put_made_event(struct filter *f, const struct fed_event *e, uint8_t t
                           const char *text, struct errmsg *em)
 {
     enum { FLAG_SUPPRESS_USE = 0x08 };
-    uint8_t head[BARE_QUERY_SIZE] = {0};
+    uint8_t head[BARE_QUERY_SIZE] = {};
     memcpy(head, e->bytes, EVENT_HEADER_SIZE);
     head[TYPE_AT] = type;
     head[FLAGS_AT] = type == EVENT_QUERY ? FLAG_SUPPRESS_USE : 0;

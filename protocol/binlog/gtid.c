@@ -307,7 +307,7 @@ static void read_mysql_gtid(struct cur *c, struct gtid *gtid)
 int gtid_parse(struct gtid *gtid, enum flavour flavour, const char *text, struct errmsg *em)
 {
     struct gtid g = {.flavour = flavour};
-    struct gtid_pair pair = {0};
+    struct gtid_pair pair = {};
     struct cur c = cur_of(text, strlen(text));
     if (flavour == FLAVOUR_MYSQL) {
         read_mysql_gtid(&c, &g);

@@ -177,7 +177,7 @@ static void put_field(struct buf *head, enum payload_field field, uint64_t value
 
 struct span payload_packer_end(struct payload_packer *p, struct buf *head)
 {
-    pack(p, (struct span){0}, ZSTD_e_end);
+    pack(p, (struct span){}, ZSTD_e_end);
     put_field(head, PAYLOAD_FIELD_COMPRESSION, PAYLOAD_ZSTD);
     put_field(head, PAYLOAD_FIELD_SIZE, p->size);
     put_field(head, PAYLOAD_FIELD_PACKED_SIZE, p->packed.len);

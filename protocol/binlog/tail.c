@@ -233,7 +233,7 @@ static int tail_take_payload(struct tail *t, const uint8_t *event, size_t n, str
 
 static int tail_begin_file(struct tail *t, const uint8_t *file, size_t n, struct errmsg *em)
 {
-    struct event_header h = {0};
+    struct event_header h = {};
     int rv = tail_read_head(file, n, &h, em);
     rv = rv ? rv : event_format_read(file + EVENT_MAGIC_SIZE, h.size, &t->format, em);
     if (rv) {
@@ -342,7 +342,7 @@ int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t 
 {
     struct cur c = cur_of(file, n);
     struct event_format format;
-    struct event_header h = {0};
+    struct event_header h = {};
     struct txn txn;
     size_t events = 0;
     int rv = tail_read_head(file, n, &h, em);

@@ -57,7 +57,7 @@ void value_put_signed(struct buf *out, uint64_t bits, size_t size)
 bool value_put_decimal(struct buf *out, struct cur *c, unsigned digits, unsigned scale)
 {
     size_t size = decimal_size(digits, scale);
-    uint8_t bytes[DECIMAL_DIGITS_MAX] = {0}, any = 0;
+    uint8_t bytes[DECIMAL_DIGITS_MAX] = {}, any = 0;
     cur_copy(c, bytes, size);
     uint8_t inverted = bytes[0] & 0x80 ? 0 : 0xff;
     bytes[0] ^= 0x80;

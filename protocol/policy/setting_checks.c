@@ -640,7 +640,7 @@ static void counters_read_redo(struct source_counters *counters, const struct re
 
 void counters_read(struct source_counters *counters, const struct result *r)
 {
-    *counters = (struct source_counters){0};
+    *counters = (struct source_counters){};
     counters_read_redo(counters, r);
     for (size_t i = 0; i < r->nrows; i++) {
         const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);

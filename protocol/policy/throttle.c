@@ -80,7 +80,7 @@ static struct debtor *find_place(struct debtor *table, size_t n, uint64_t key)
 static struct debtor find_pair(struct throttle *t, const struct guesser *g)
 {
     const struct debtor *d = find_place(t->pairs, PAIRS, g->pair);
-    return d->key == g->pair ? *d : (struct debtor){0};
+    return d->key == g->pair ? *d : (struct debtor){};
 }
 
 static struct debtor *take_pair(struct throttle *t, const struct guesser *g)

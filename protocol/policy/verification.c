@@ -52,7 +52,7 @@ bool verification_read_hex(const char *text, struct verification *v)
         return false;
     }
     struct cur c = cur_of(bytes, n);
-    struct verification read = {0};
+    struct verification read = {};
     fields_get(&c, &read, FIELDS(verification_fields));
     if (!cur_done(&c) || read.objects.n > VERIFY_OBJECTS_MAX) {
         return false;
@@ -219,7 +219,7 @@ void verification_begin(struct verification *v, enum pass_kind kind, const struc
     v->passes[kind] = *pass;
     v->passes[kind].number = v->clock;
     for (size_t i = 0; i < v->objects.n; i++) {
-        v->objects.all[i].found[kind] = (struct tally){0};
+        v->objects.all[i].found[kind] = (struct tally){};
     }
 }
 

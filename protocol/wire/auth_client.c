@@ -304,7 +304,7 @@ static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struc
 /* The server has asked for another authentication plugin. Sends that plugin's first answer. */
 static int answer_switch(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
-    uint8_t out[ED25519_SIZE] = {0};
+    uint8_t out[ED25519_SIZE] = {};
     size_t n = 0;
     switch (a->result.plugin) {
     case AUTH_ED25519:

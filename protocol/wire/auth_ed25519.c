@@ -146,10 +146,10 @@ static int sign_with_key(const char *password, size_t n, const uint8_t nonce[ED2
 int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
                  uint8_t out[ED25519_SIZE])
 {
-    return sign_with_key(password, n, nonce, out, (uint8_t[BYTES]){0});
+    return sign_with_key(password, n, nonce, out, (uint8_t[BYTES]){});
 }
 
 int ed25519_public_key(const char *password, size_t n, uint8_t key[ED25519_KEY])
 {
-    return sign_with_key(password, n, (uint8_t[ED25519_NONCE]){0}, (uint8_t[ED25519_SIZE]){0}, key);
+    return sign_with_key(password, n, (uint8_t[ED25519_NONCE]){}, (uint8_t[ED25519_SIZE]){}, key);
 }

@@ -278,7 +278,7 @@ static void fill_repeated(uint8_t *to, size_t n, const uint8_t digest[SHA2_SIZE]
 static void crypt_first_digest(EVP_MD_CTX *h, const char *p, size_t n, const uint8_t *salt,
                                size_t nsalt, uint8_t out[SHA2_SIZE])
 {
-    uint8_t other[SHA2_SIZE] = {0}, repeated[AUTH_PASSWORD_MAX];
+    uint8_t other[SHA2_SIZE] = {}, repeated[AUTH_PASSWORD_MAX];
     crypt_put(h, p, n);
     crypt_put(h, salt, nsalt);
     crypt_put(h, p, n);
@@ -335,9 +335,9 @@ static void crypt_to_text(const uint8_t d[SHA2_SIZE], char out[SHA2_STORED_DIGES
 void sha256_crypt(const char *password, size_t n, const uint8_t *salt, size_t nsalt,
                   unsigned rounds, char out[SHA2_STORED_DIGEST])
 {
-    uint8_t digest[SHA2_SIZE] = {0};
-    uint8_t of_password[SHA2_SIZE] = {0};
-    uint8_t of_salt[SHA2_SIZE] = {0};
+    uint8_t digest[SHA2_SIZE] = {};
+    uint8_t of_password[SHA2_SIZE] = {};
+    uint8_t of_salt[SHA2_SIZE] = {};
     uint8_t p[AUTH_PASSWORD_MAX];
     uint8_t s[SHA2_STORED_SALT];
     EVP_MD_CTX *h = EVP_MD_CTX_new();

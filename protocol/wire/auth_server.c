@@ -427,7 +427,7 @@ static int on_response(struct server_auth *a, struct wire *w, const struct packe
     if (!a->result.tls) {
         a->result.caps &= ~(uint32_t)CAP_SSL;
     }
-    struct response r = {0};
+    struct response r = {};
     read_response(a, &c, &r);
     if (!cur_ok(&c)) {
         return bad_handshake(w, E_MALFORMED, em, "malformed response");

@@ -13,7 +13,7 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
 {
     static const unsigned char purpose[] = "holdfast passwords at rest", naming[] = "id";
     uint8_t name[SEAL_KEY];
-    *key = (struct seal_key){0};
+    *key = (struct seal_key){};
     CHECK(HMAC(EVP_sha256(), secret, SEAL_KEY, purpose, sizeof purpose, key->bytes, NULL));
     CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, NULL));
     struct cur c = cur_of(name, sizeof name);
@@ -67,7 +67,7 @@ bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t
           EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_GCM_SET_TAG, SEAL_TAG, seal->tag) == 1);
     bool whole = EVP_DecryptFinal_ex(ctx, text, &len) == 1;
     EVP_CIPHER_CTX_free(ctx);
-    *seal = (struct seal){0};
+    *seal = (struct seal){};
     return whole;
 }
 

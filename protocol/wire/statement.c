@@ -74,7 +74,7 @@ void statement_read_values(struct cur *c, uint32_t caps, struct statement_value 
         }
     }
     for (uint64_t i = 0; i < count && cur_ok(c); i++) {
-        struct statement_value attribute = {0}, *value = i < n ? &values[i] : &attribute;
+        struct statement_value attribute = {}, *value = i < n ? &values[i] : &attribute;
         if (i >= n) {
             attribute.type = typed ? read_type(&types, caps) : TYPE_NULL;
         }

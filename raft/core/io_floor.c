@@ -142,7 +142,7 @@ void rio_told_of_loss(struct rio *rio, const char *evidence)
         rio->loop, ENV_ERROR,
         "wal: the log is damaged; this node's vote is restricted until it has fetched the lost entries why=\"%s\"",
         evidence);
-    rio_set_floor(rio, rio_floor_for(rio, (struct log_position){0}));
+    rio_set_floor(rio, rio_floor_for(rio, (struct log_position){}));
     if (core_leads(core_of(&rio->io))) {
         rio_begin_next_term(rio);
     }
@@ -154,7 +154,7 @@ void rio_accept_loss(struct rio *rio)
     env_log(rio->loop, ENV_WARN,
             "wal: an operator has accepted the loss of entries last_index=%" PRIu64,
             rio_last_index(rio));
-    rio_set_floor(rio, (struct floor){0});
+    rio_set_floor(rio, (struct floor){});
     rio->loss_is_settled = true;
     rio->overruled = LOG_LOSS_ACCEPTED;
     rio_begin_next_term(
@@ -170,7 +170,7 @@ void rio_floor_look(struct rio *rio)
                 rio_last_index(rio));
         /* Until a newer leader confirms the log, another member may know of a greater loss. */
         rio->loss_is_settled = rio->overruled || rio_stored_end(rio).term > floor->term;
-        rio_set_floor(rio, (struct floor){0});
+        rio_set_floor(rio, (struct floor){});
     }
     if (rio->overruled && !floor->term && rio_committed_term(rio) == rio->ballot.term) {
         rio->overruled = LOG_INTACT;

@@ -114,7 +114,7 @@ static uint64_t rio_find_contradiction(const struct rio *rio, const struct raft_
 
 bool rio_leads_alone(const struct rio *rio, bool *is_predecessor)
 {
-    struct raft_configuration changed = {0};
+    struct raft_configuration changed = {};
     /* the newest configuration, committed or not */
     const struct raft_configuration *newest = &rio->snapshot.members;
     if (rio->n_changes) {

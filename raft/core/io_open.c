@@ -47,7 +47,7 @@ static int rio_read_snapshot(struct rio *rio, struct errmsg *em)
 static struct log_position end_of(const struct wal_found *found)
 {
     const struct wal_record *last = found->n ? &found->records[found->n - 1] : NULL;
-    return last ? (struct log_position){last->term, last->index} : (struct log_position){0};
+    return last ? (struct log_position){last->term, last->index} : (struct log_position){};
 }
 
 static bool rio_continues_snapshot(const struct rio *rio, const struct wal_found *found)
@@ -64,7 +64,7 @@ static int rio_read_log(struct rio *rio, struct errmsg *em)
     uint64_t covered = rio_snapshot_index(rio);
     rio->found_marker = end_marker_read(rio->loop, rio->dir);
     rio->last_leader = rio->found_marker.leader;
-    struct wal_mark mark = MUTATED(END_MARKER) ? (struct wal_mark){0} : rio->found_marker.write;
+    struct wal_mark mark = MUTATED(END_MARKER) ? (struct wal_mark){} : rio->found_marker.write;
     int rv = wal_read(rio->wal_env, rio->dir, mark, &rio->wal, found, &damage, em);
     if (rv) {
         return rv;
@@ -92,7 +92,7 @@ static int rio_read_log(struct rio *rio, struct errmsg *em)
                     "%s: the log does not continue the snapshot, which ends with entry %" PRIu64,
                     rio->dir, covered);
         }
-        rio->lost_end = found->first > covered ? rio->lost_end : (struct log_position){0};
+        rio->lost_end = found->first > covered ? rio->lost_end : (struct log_position){};
         wal_found_free(found);
     }
     rio->next_index = found->n ? found->first + found->n : covered + 1;
@@ -130,7 +130,7 @@ const char *rio_damage(const struct rio *rio)
 void rio_note_loss(struct rio *rio, const char *evidence)
 {
     if (rio->lost_end.index <= rio_last_index(rio)) {
-        rio->lost_end = (struct log_position){0};
+        rio->lost_end = (struct log_position){};
     }
     if (!rio_damage(rio)) {
         err_set(&rio->damage, E_CORRUPT, "%s", evidence);

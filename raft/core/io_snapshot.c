@@ -23,7 +23,7 @@ static void snapshot_put_finished(struct env_msg *msg)
     snapshot_free(&rio->snapshot);
     rio->snapshot = put->snapshot;
     rio->has_snapshot = true;
-    put->snapshot = (struct snapshot){0};
+    put->snapshot = (struct snapshot){};
     put->busy = false;
     put->install = NULL;
     if (put->is_stored) {

@@ -45,7 +45,7 @@ static void message_end_before(struct buf *b, size_t begin, struct span rest)
 
 void message_end(struct buf *b, size_t begin)
 {
-    message_end_before(b, begin, (struct span){0});
+    message_end_before(b, begin, (struct span){});
 }
 
 int message_next(const uint8_t *data, size_t n, enum message_kind *kind, struct cur *body,
@@ -289,7 +289,7 @@ struct span message_append_put(struct buf *b, const struct raft_message *m, unsi
 {
     enum { COPIED_MAX = 32 << 10 }; /* bytes; a write of its own would cost more than the copy */
     const struct raft_entry *entries = m->append_entries.entries;
-    struct span rest = {0};
+    struct span rest = {};
     size_t begin = b->len;
     message_begin(b, MESSAGE_APPEND);
     fields_put(b, m, FIELDS(append_fields));
@@ -384,7 +384,7 @@ static int message_get_entries(struct cur *c, struct raft_append_entries *a)
 int message_raft_get(enum message_kind kind, struct cur *c, struct raft_message *m)
 {
     const struct raft_kind *k = message_find_raft_kind(0, kind);
-    *m = (struct raft_message){0};
+    *m = (struct raft_message){};
     if (!k || kind == MESSAGE_OFFER) { /* an offer of a snapshot is read with message_offer_get */
         return E_MALFORMED;
     }

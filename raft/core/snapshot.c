@@ -25,7 +25,7 @@ void snapshot_free(struct snapshot *s)
 {
     raft_configuration_close(&s->members);
     buf_free(&s->data);
-    *s = (struct snapshot){0};
+    *s = (struct snapshot){};
 }
 
 int snapshot_write(struct env *env, const char *dir, const char *name, const struct snapshot *s,
@@ -78,7 +78,7 @@ int snapshot_read(struct env *env, const char *dir, const char *name, struct sna
 {
     char path[PATH_BYTES];
     LOCAL_BUF(b, SNAPSHOT_MAX);
-    *s = (struct snapshot){0};
+    *s = (struct snapshot){};
     snprintf(path, sizeof path, "%s/%s", dir, name);
     int rv = snapshot_load(env, path, &b, em);
     if (rv) {

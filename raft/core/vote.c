@@ -79,7 +79,7 @@ static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uin
     if (version > FLOOR_VERSION) {
         return E_VERSION;
     }
-    struct floor floor = {0};
+    struct floor floor = {};
     if (version == FLOOR_VERSION) {
         fields_get(&c, &floor, FIELDS(floor_fields));
         crc = crc32c_of(0, block, n - cur_left(&c));
@@ -91,7 +91,7 @@ static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uin
         vote->number = *number;
         vote->term = term;
         vote->voted_for = voted_for;
-        vote->floor = MUTATED(FLOOR_STORED) ? (struct floor){0} : floor;
+        vote->floor = MUTATED(FLOOR_STORED) ? (struct floor){} : floor;
     }
     return 0;
 }

@@ -58,7 +58,7 @@ void cluster_members_changed(struct cluster *c)
 
 void cluster_members_tell_network(struct cluster *c)
 {
-    struct formation_member members[FORMATION_MEMBERS_MAX] = {0};
+    struct formation_member members[FORMATION_MEMBERS_MAX] = {};
     const struct state_members *plans = &c->state->members;
     size_t n = 0;
     bool same = c->members->seen_index == core_committed_change(c->core) &&

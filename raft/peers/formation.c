@@ -287,7 +287,7 @@ static void formation_prepare_as_told(struct formation *f, const struct formatio
 
 int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct errmsg *em)
 {
-    struct formation told = {0};
+    struct formation told = {};
     if (formation_get_state(body, &told) || !cur_done(body) || told.phase >= FORMATION_ALONE) {
         /* the message is malformed, or has a phase (ALONE or later) that is never sent */
         return E_MALFORMED;
@@ -338,7 +338,7 @@ int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct
 
 bool formation_says_formed(struct cur body)
 {
-    struct formation told = {0};
+    struct formation told = {};
     return formation_get_state(&body, &told) == 0 && formation_is_member(&told);
 }
 

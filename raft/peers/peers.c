@@ -285,12 +285,12 @@ static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
 
 static bool conn_write(struct conn *c, struct buf *frames)
 {
-    return conn_write_parts(c, frames, (struct span){0});
+    return conn_write_parts(c, frames, (struct span){});
 }
 
 static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
 {
-    struct message_hello hello = {0};
+    struct message_hello hello = {};
     LOCAL_BUF(b, OUTPUT_MAX);
     c->peers->handler->hello(c->peers->owner, to, &hello);
     message_hello_put(&b, kind, &hello);
@@ -830,7 +830,7 @@ void peers_flush(struct peers *p, uint64_t id)
 
 bool peers_send(struct peers *p, uint64_t id, struct buf *frames)
 {
-    return peers_send_parts(p, id, frames, (struct span){0});
+    return peers_send_parts(p, id, frames, (struct span){});
 }
 
 void peers_send_report(struct peers *p, uint64_t id, struct buf *frame)

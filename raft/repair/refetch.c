@@ -125,7 +125,7 @@ void cluster_refetch_tick(struct cluster *c)
 {
     struct refetch *r = c->refetch;
     const struct store_damage *damages;
-    uint64_t peers[CLUSTER_MEMBERS_MAX] = {0};
+    uint64_t peers[CLUSTER_MEMBERS_MAX] = {};
     size_t n = store_damages(c->store, &damages);
     if (env_now(c->loop) < r->until) {
         return;

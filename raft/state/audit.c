@@ -55,7 +55,7 @@ void audit_note_put(struct buf *b, const struct audit_note *note)
 
 void audit_note_get(struct cur *c, struct audit_note *note)
 {
-    *note = (struct audit_note){0};
+    *note = (struct audit_note){};
     audit_author_get(c, &note->author);
     fields_get(c, note, FIELDS(note_fields));
     if (note->kind >= AUDIT_KINDS) {
@@ -105,7 +105,7 @@ const struct audit_note *audit_find_repeated(const struct audit *audit,
 
 static void audit_make_room(struct audit *audit, enum audit_part part)
 {
-    uint16_t of_group[GROUPS] = {0}, most = 0;
+    uint16_t of_group[GROUPS] = {}, most = 0;
     size_t n = 0, at = 0;
     for (size_t i = 0; i < audit->n; i++) {
         const struct audit_item *item = &audit->items[i];
@@ -151,7 +151,7 @@ void audit_free(struct audit *audit)
         mem_free(audit->items[i].note);
     }
     mem_free(audit->items);
-    *audit = (struct audit){0};
+    *audit = (struct audit){};
 }
 
 bool audit_notes_are_valid(struct cur notes)

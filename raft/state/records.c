@@ -208,7 +208,7 @@ struct records records_copy(const struct records *records)
 void records_free(struct records *records)
 {
     mem_free(records->all);
-    *records = (struct records){0};
+    *records = (struct records){};
 }
 
 static void record_put(struct buf *b, const struct record *record)

@@ -224,7 +224,7 @@ static struct promotion servers_promotion(const struct state *s, uint32_t server
                                           enum check_id ignored)
 {
     struct policy policy = state_policy(s);
-    struct check_set set = {0};
+    struct check_set set = {};
     struct failed_check failed;
     for (size_t at = 0; servers_next_failed(s, &at, &failed);) {
         set.has[failed.row->id] |= failed.server.server_id == server_id &&

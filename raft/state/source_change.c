@@ -48,7 +48,7 @@ static const struct field source_change_fields[] = {
 
 static void source_change_get(struct cur *c, struct source_change *h)
 {
-    *h = (struct source_change){0};
+    *h = (struct source_change){};
     fields_get(c, h, FIELDS(source_change_fields));
     if (h->kind >= SOURCE_CHANGE_KINDS || h->step >= SOURCE_CHANGE_STEPS) {
         cur_fail(c);

@@ -633,7 +633,7 @@ static int state_apply_setting(struct state *s, struct cur *body)
 
 static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
 {
-    struct source_settings source = {0};
+    struct source_settings source = {};
     int rv = entry_read_source(body, &source);
     if (!rv && source_change_owns_source(s)) {
         effect->status = E_CONTRADICTION;
@@ -904,7 +904,7 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     s->executed = s->logged = s->head = s->peaks = s->imported = NULL;
     s->boundary = 0;
     s->last_timestamp = 0;
-    s->proof = (struct state_proof){0};
+    s->proof = (struct state_proof){};
     s->anonymous = s->anonymous_before = false;
     if (state_archive(s)->url[0]) {
         /* The archive keeps the old history, but its recoverable range begins anew. */
@@ -940,7 +940,7 @@ const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind
 
 static int state_apply_alarm(struct state *s, struct cur *body, struct state_effect *effect)
 {
-    struct entry_alarm e = {0};
+    struct entry_alarm e = {};
     int rv = entry_read_alarm(body, &e);
     if (rv) {
         return rv;
@@ -1025,7 +1025,7 @@ int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
                 struct state_effect *effect)
 {
     struct cur body;
-    *effect = (struct state_effect){0};
+    *effect = (struct state_effect){};
     int rv = entry_read(entry, n, &effect->head, &body);
     if (rv) {
         return rv;
@@ -1141,7 +1141,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
         cur_fail(c);
     }
     for (; n && cur_ok(c); n--) {
-        struct alarm alarm = {0};
+        struct alarm alarm = {};
         entry_alarm_get(c, &alarm);
         state_add_alarm(s, &alarm);
     }

@@ -97,7 +97,7 @@ static int state_members_apply_done(struct state_members *m, const struct entry_
 
 int state_members_apply(struct state_members *m, struct cur *body, int *status)
 {
-    struct entry_member e = {0};
+    struct entry_member e = {};
     int rv = entry_read_member(body, &e);
     if (rv) {
         return rv;

@@ -376,7 +376,7 @@ int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal 
 {
     struct wal *wal = MEM_NEW(struct wal, .env = env, .dir = mem_str(dir), .write_no = 1,
                               .spares = mem_array(WAL_SPARES_MAX, WAL_NAME_MAX));
-    *found = (struct wal_found){0};
+    *found = (struct wal_found){};
     *damage = (struct wal_damage){.why = {""}};
     wal_renew_block(wal);
     int rv = wal_recover(wal, mark, found, damage, em);
@@ -454,7 +454,7 @@ void wal_found_free(struct wal_found *found)
         mem_free((void *)(uintptr_t)found->records[i].data);
     }
     mem_free(found->records);
-    *found = (struct wal_found){0};
+    *found = (struct wal_found){};
 }
 
 void wal_close(struct wal *wal)

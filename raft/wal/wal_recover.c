@@ -401,7 +401,7 @@ static int wal_scan_segment(struct log_scan *s, uint64_t epoch, struct errmsg *e
 int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
                 struct wal_damage *damage, struct errmsg *em)
 {
-    struct wal_listing l = {0};
+    struct wal_listing l = {};
     struct log_scan s = {.wal = wal, .found = found, .damage = damage, .mark = mark};
     int rv = env_sync_dir(wal->env, wal->dir, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_list_segment, &l, em);

@@ -54,7 +54,7 @@ static void end_event(struct buf *b, size_t at, uint64_t base)
 static void put_format_event(struct buf *b)
 {
     char version[50] = "8.4.0";
-    uint8_t lengths[HEAD_TYPES] = {0};
+    uint8_t lengths[HEAD_TYPES] = {};
     lengths[EVENT_QUERY - 1] = 13;
     lengths[EVENT_FORMAT_DESCRIPTION - 1] = 57 + HEAD_TYPES;
     lengths[EVENT_GTID - 1] = 42;

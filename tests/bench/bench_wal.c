@@ -185,7 +185,7 @@ static void measure_rotations(const char *dir, bool ahead)
     struct wal *wal;
     struct wal_found found;
     struct spare_job m = {.spare.env = spare_env};
-    double worst[ROTATIONS] = {0};
+    double worst[ROTATIONS] = {};
     exit_on_error(wal_open(loop, dir, &wal, &found, &em));
     uint64_t index = 1, segments = 1;
     for (size_t i = 0; i < ROTATIONS;) {

@@ -91,7 +91,7 @@ static int run_call(struct archive *a, const char *call, const uint64_t *n, stru
 
 int main(int argc, char **argv)
 {
-    uint64_t numbers[4] = {0};
+    uint64_t numbers[4] = {};
     if (argc < 5 || argc > 7) {
         return 2;
     }

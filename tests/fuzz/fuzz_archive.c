@@ -10,7 +10,7 @@
 
 enum { CONTENT_MAX = 4 << 20 }; /* bytes */
 
-static const struct cipher CIPHERS[] = {{{0}, "", NULL}, {{1}, "id", NULL}};
+static const struct cipher CIPHERS[] = {{{}, "", NULL}, {{1}, "id", NULL}};
 
 static int read_object(const struct cipher *cipher, struct span object, struct buf *content)
 {
@@ -190,7 +190,7 @@ static void put_forgery(struct cur *in)
     if (how & 1) {
         buf_bytes(&bytes, objects[how / 2 % n_objects].data, objects[how / 2 % n_objects].size);
     } else if (how & 2) {
-        MUST(!object_make(how & 4 ? &guessed : CIPHERS, key, (struct span){0}, (struct span){0},
+        MUST(!object_make(how & 4 ? &guessed : CIPHERS, key, (struct span){}, (struct span){},
                           &bytes));
     } else {
         size_t n;

@@ -56,7 +56,7 @@ static struct tls_ctx *tls_ctx(bool server)
         MUST(tls_self_signed(names, 1, 1700000000, 1, &cert, &key, NULL) == 0);
         struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
         made[1] = tls_server_ctx(&files, NULL);
-        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){0}, NULL);
+        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){}, NULL);
         MUST(made[0] && made[1]);
         buf_free(&cert);
         buf_free(&key);

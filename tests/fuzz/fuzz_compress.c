@@ -94,7 +94,7 @@ static void unpack_all(struct compress *c, const struct buf *stream)
 static struct outcome read_packets(const struct compress_choice *choice, size_t max_packet,
                                    const struct buf *stream, const uint16_t *cuts)
 {
-    struct outcome seen = {0};
+    struct outcome seen = {};
     struct wire *w = wire_new(max_packet);
     MUST(wire_start_compress(w, choice, NULL) == 0);
     size_t at = 0;

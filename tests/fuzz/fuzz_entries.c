@@ -113,7 +113,7 @@ static void check_parts(const uint8_t *entry, size_t n)
             entry_events_free(&e);
         }
     } else if (head.kind == ENTRY_SOURCE) {
-        struct source_settings s = {0}, again = {0};
+        struct source_settings s = {}, again = {};
         if (entry_read_source(&body, &s) == 0) {
             entry_put_source(&b, &s);
             MUST(!b.err && entry_read(b.data, b.len, &head, &body) == 0 &&

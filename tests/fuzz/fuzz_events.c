@@ -176,7 +176,7 @@ static bool check_cut_rows(enum flavour flavour, const uint8_t *list, size_t n)
     struct cur c = cur_of(list, n);
     struct table_map map;
     bool is_valid = true;
-    for (struct span table = {0}, row; is_valid && cut_rows_next(&c, &table, &row);) {
+    for (struct span table = {}, row; is_valid && cut_rows_next(&c, &table, &row);) {
         is_valid = !table_map_read_body(flavour, table, &map, NULL);
         if (is_valid) {
             struct cell *cells = calloc(map.n + 1, sizeof *cells);

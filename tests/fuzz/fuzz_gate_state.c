@@ -26,7 +26,7 @@ static void check_node_list(const char *dir)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const char *dir = scratch_dir_fill(NAMES, data, size);
-    struct run r = {0};
+    struct run r = {};
     struct local_server s = {.user = {geteuid(), getegid()},
 
                              .dialect = dialect_of_data_directory(size % 3 == 2, size % 3 == 0)};

@@ -224,7 +224,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cur in = cur_of(data, size);
     struct env *env = memory_env_new();
-    struct given g = {0};
+    struct given g = {};
     struct store *store = NULL;
     struct errmsg em = {.text = ""};
     bool left = false, done = false;

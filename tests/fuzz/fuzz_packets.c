@@ -110,7 +110,7 @@ static int take_packets(struct wire *w, const struct script *s, struct outcome *
 
 static struct outcome read_script_stream(const struct script *s, bool cut, struct wire *echo)
 {
-    struct outcome seen = {0};
+    struct outcome seen = {};
     struct wire *w = open_wire(s);
     const uint8_t *p = s->stream.data;
     size_t left = s->stream.len, i = 0, least = 1 + left / CUTS_MAX;
@@ -147,7 +147,7 @@ static void check_echo(const struct script *s, struct wire *echo, size_t n)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cur in = cur_of(data, size);
-    struct script s = {0};
+    struct script s = {};
     read_script(&in, &s);
     struct wire *echo = wire_new(PACKET_MAX);
     struct outcome whole = read_script_stream(&s, false, echo);

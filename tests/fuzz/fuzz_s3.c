@@ -136,7 +136,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg em;
     setenv("AWS_ACCESS_KEY_ID", "identity", 1);
     setenv("AWS_SECRET_ACCESS_KEY", SECRET, 1);
-    MUST(!REMOTE_S3.open(&r, "bucket/p", &(struct archive_access){0}, &em));
+    MUST(!REMOTE_S3.open(&r, "bucket/p", &(struct archive_access){}, &em));
     service.in = cur_of(data, size);
     uint8_t call = cur_u8(&service.in), from = cur_u8(&service.in), n = cur_u8(&service.in);
     struct remote_listing listing = {"c/", from & 1, check_key, NULL};

@@ -26,11 +26,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     LOCAL_STR(path) = server_config_path(dir, "my.cnf", "");
     LOCAL_STR(persisted) = read_piece(dir, "persisted");
     LOCAL_STR(command) = read_piece(dir, "command");
-    struct run r = {0};
+    struct run r = {};
     struct server_config config = {.skips_unreadable = size % 2};
     MUST(server_config_read(&r, path, &config) || r.failure.text[0]);
 
-    char *words[WORDS_MAX + 1] = {0}, *rest = command;
+    char *words[WORDS_MAX + 1] = {}, *rest = command;
     for (size_t i = 0; i < WORDS_MAX; i++) {
         words[i] = strsep(&rest, "\n");
     }

@@ -78,7 +78,7 @@ static void check_secret(struct sql_session *session, const char *tail, size_t n
     static const char head[] = "ALTER USER 'u' IDENTIFIED BY '" SECRET "' ";
     size_t len = sizeof head - 1 + n;
     char *text = malloc(len);
-    struct reply reply = {0};
+    struct reply reply = {};
     struct sql_statement *statement = NULL;
     MUST(text);
     memcpy(text, head, sizeof head - 1);
@@ -96,7 +96,7 @@ static void check_secret(struct sql_session *session, const char *tail, size_t n
 
 static void run_statement(struct sql_session *session, const uint8_t *p, size_t n)
 {
-    struct reply reply = {0};
+    struct reply reply = {};
     struct sql_statement *statement = NULL;
     char *text = (char *)fuzz_exact(p, n);
     check_tokens(text, n);

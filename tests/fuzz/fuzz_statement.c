@@ -41,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const uint8_t given[] = "long data...";
     struct cur in = cur_of(data, size);
-    struct statement_value values[VALUES_MAX] = {{0}};
+    struct statement_value values[VALUES_MAX] = {{}};
     uint32_t caps = cur_u32(&in), id;
     size_t n_values = cur_u8(&in) % (VALUES_MAX + 1), n;
     unsigned long_ones = cur_u8(&in);

@@ -192,7 +192,7 @@ static void check_same_records(const struct wal_found *a, const struct wal_found
 static struct wal *reopen_wal(struct env *env, const struct wal_found *before)
 {
     struct wal *wal = NULL;
-    struct wal_found found = {0};
+    struct wal_found found = {};
     struct errmsg em = {.text = ""};
     int rc = wal_open(env, "/d", &wal, &found, &em);
     if (rc) {
@@ -227,7 +227,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct layout l = {
         .env = env, .bytes = mem_new(STORED_MAX), .write_no = 1, .size = WAL_SEGMENT};
     struct wal *wal = NULL;
-    struct wal_found found = {0};
+    struct wal_found found = {};
     struct errmsg em = {.text = ""};
     /* Spare segments. Without them the log would make its own, which takes long. */
     memory_env_put(env, "/d/spare-900", NULL, 0, WAL_SEGMENT);

@@ -63,7 +63,7 @@ static void names_free(struct disk_names *names)
         disk_node_unref(names->v[i].node);
     }
     mem_free(names->v);
-    *names = (struct disk_names){0};
+    *names = (struct disk_names){};
 }
 
 /* ---- changes ---- */

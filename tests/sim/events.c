@@ -221,5 +221,5 @@ void events_free(struct events *events)
     }
     events_free_list(events->parked);
     mem_free(events->heap);
-    *events = (struct events){0};
+    *events = (struct events){};
 }

@@ -71,7 +71,7 @@ static void history_end_event(struct history *h, size_t at)
 static void history_put_format(struct history *h, uint64_t wall_us, bool restart)
 {
     struct buf *out = history_out(h);
-    char version[50] = {0};
+    char version[50] = {};
     size_t at = history_begin_event(h, EVENT_FORMAT_DESCRIPTION, wall_us, 0);
     snprintf(version, sizeof version, "%s", h->version);
     buf_u16(out, 4);

@@ -505,7 +505,7 @@ static void check_end(struct world *w)
 
 static void run_seed(uint64_t seed, const struct options *options)
 {
-    struct world w = {0};
+    struct world w = {};
     make_world(&w, seed, options);
     struct rng *rng = sim_rng(w.sim);
     size_t transactions = options->transactions
@@ -596,7 +596,7 @@ static void restart_node(struct world *w, bool in_order)
 /* One run with a fault at call `k`. Returns true if the fault has happened. */
 static bool sweep_step(const struct options *options, const struct fault_kind *kind, uint64_t k)
 {
-    struct world w = {0};
+    struct world w = {};
     make_world(&w, options->seed, options);
     sim_note(w.sim, "fault: %s at call %" PRIu64, kind->name, k);
     node_sim_may_fail(w.node, true);

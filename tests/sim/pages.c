@@ -39,7 +39,7 @@ void pages_free(struct pages *p)
         page_drop(p->v[i]);
     }
     mem_free(p->v);
-    *p = (struct pages){0};
+    *p = (struct pages){};
 }
 
 static void pages_grow(struct pages *p, uint64_t size)

@@ -306,9 +306,9 @@ void sim_fail_call(struct sim_host *host, enum sim_call call, uint64_t n, int co
 
 void sim_fault(struct sim_host *host, const struct sim_fault *fault)
 {
-    host->fault = fault ? *fault : (struct sim_fault){0};
+    host->fault = fault ? *fault : (struct sim_fault){};
     if (fault) {
-        host->struck = (struct sim_struck){0};
+        host->struck = (struct sim_struck){};
     }
 }
 
@@ -319,7 +319,7 @@ const struct sim_struck *sim_struck(const struct sim_host *host)
 
 void sim_watch(struct sim_host *host, const char *path)
 {
-    host->struck = (struct sim_struck){0};
+    host->struck = (struct sim_struck){};
     snprintf(host->struck.paths[0], sizeof host->struck.paths[0], "%s", path);
 }
 

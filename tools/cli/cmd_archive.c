@@ -103,7 +103,7 @@ struct unbroken_range {
 
 static bool next_range(const struct survey *s, size_t *at, struct unbroken_range *range)
 {
-    *range = (struct unbroken_range){0};
+    *range = (struct unbroken_range){};
     for (; *at < s->n && !(range->first && s->files[*at].begins_range); ++*at) {
         const struct surveyed_file *file = &s->files[*at];
         if (file->file.name.era) {

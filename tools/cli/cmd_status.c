@@ -57,7 +57,7 @@ static int status_find_gate(struct cli *cli)
     LOCAL_STR(with_systemd) = mem_printf("%s/gate-*.cnf", dir);
     LOCAL_STR(without) = mem_printf("%s/gate-*/gate.cnf", dir);
     LOCAL_BUF(commands, CLI_STATEMENT_MAX);
-    glob_t found = {0};
+    glob_t found = {};
     (void)glob(with_systemd, 0, NULL, &found);
     (void)glob(without, GLOB_APPEND, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {

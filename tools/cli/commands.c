@@ -8,7 +8,7 @@
 #include <string.h>
 
 #define OFFER_SETTING(name, ...) #name "= "
-#define OPTIONS(...) .options = ((const struct option_row[]){__VA_ARGS__, {0}})
+#define OPTIONS(...) .options = ((const struct option_row[]){__VA_ARGS__, {}})
 #define COMMAND(function, ...) {.run = function, .name = __VA_ARGS__},
 
 const struct command COMMANDS_TABLE[] = {

@@ -252,7 +252,7 @@ const struct option_row COMMON_OPTIONS[] = {
            FLAG(options.run.verbose)),
     OPTION("help", NULL, "show this help, or that of a command", FLAG(help)),
     OPTION("version", NULL, "show the version of this program", FLAG(version), .letter = 'V'),
-    {0},
+    {},
 };
 
 bool option_needs_value(const struct option_row *row)

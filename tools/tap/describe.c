@@ -201,7 +201,7 @@ static void read_event(struct tap_decoder *d, const struct stream_packet *s, uin
     }
     if (event_is_gtid(type)) {
         bool is_read = !event_gtid_read(&d->format, s->event, s->n, &gtid, NULL);
-        d->gtid = is_read ? gtid.gtid : (struct gtid){0};
+        d->gtid = is_read ? gtid.gtid : (struct gtid){};
     }
     event_info(&d->format, s->event, s->n, info);
 }

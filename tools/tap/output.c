@@ -27,7 +27,7 @@ struct tap_output {
 static void *write_lines(void *arg)
 {
     struct tap_output *o = arg;
-    struct buf lines = {0};
+    struct buf lines = {};
     struct errmsg em;
     int rv = 0;
     pthread_mutex_lock(&o->lock);

@@ -34,7 +34,7 @@ struct families {
 static void read_oldest_file(struct node *node, char *text, size_t size)
 {
     LOCAL_RESULT(r);
-    struct tm tm = {0};
+    struct tm tm = {};
     text[0] = 0;
     (void)node_try(node, "SHOW BINLOG EVENTS LIMIT 1 WITH TIME", &r);
     const char *time = rows_optional(&r, 0, EVENT_Time);
@@ -103,7 +103,7 @@ static void add_samples(struct families *families, const struct node_metrics *m)
 /* Also frees the rows. */
 static void put_families(struct node_metrics *nodes, size_t n, struct buf *text)
 {
-    struct families families = {0};
+    struct families families = {};
     for (size_t i = 0; i < n; i++) {
         add_samples(&families, &nodes[i]);
     }

@@ -21,7 +21,7 @@
 
 enum { HANGS = -1, BINLOG_IS_FULL = -2, BINLOG_HANGS = -3, BINLOG_IS_NARROW = -4 };
 
-static const volatile int32_t *delay_ms = &(int32_t){0}; /* other constructors may run first */
+static const volatile int32_t *delay_ms = &(int32_t){}; /* other constructors may run first */
 static _Atomic int32_t *delayed_calls;
 
 __attribute__((constructor)) static void map_control_file(void)

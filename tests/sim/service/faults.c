@@ -206,7 +206,7 @@ static void faults_apply_to_server(int i)
     struct service_server *s = &service.servers[i];
     struct ailments *a = &s->mysqld->ails;
     enum volume_health volume = a->volume;
-    *a = (struct ailments){0};
+    *a = (struct ailments){};
     s->stays_down = s->guard_stays_down = false;
     for (EACH_FAULT(f)) {
         if (f->is_active && KINDS[f->kind].target <= HITS_CANDIDATE && f->victim == i) {
@@ -225,7 +225,7 @@ static void faults_apply_to_server(int i)
 
 static void faults_apply(void *unused)
 {
-    struct paths next = {0};
+    struct paths next = {};
     enum name_servers names = NAMES_ANSWER;
     (void)unused;
     for (EACH_FAULT(f)) {

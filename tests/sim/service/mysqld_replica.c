@@ -120,7 +120,7 @@ static void receiver_connect(struct env_timer *timer)
     struct env_addr addr = {.port = c->settings.port};
     memcpy(addr.host, c->settings.host, sizeof addr.host);
     if (c->receives) {
-        c->login = client_open_with(m->env, &c->settings, &no_key, &(struct key_trust){0}, &addr, 0,
+        c->login = client_open_with(m->env, &c->settings, &no_key, &(struct key_trust){}, &addr, 0,
                                     &handler, m);
     }
 }

@@ -513,7 +513,7 @@ static bool sql_reset_replica(struct call *c)
     }
     channel_clear_relay_log(c->m);
     if (strstr(c->sql, " ALL")) {
-        c->m->channel.settings = (struct source_settings){0};
+        c->m->channel.settings = (struct source_settings){};
     }
     return true;
 }

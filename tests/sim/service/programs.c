@@ -86,7 +86,7 @@ static void watcher_run(void *arg)
 /* This is watch_replicas, with tasks in the place of processes. */
 static void job_watch(const struct job *job, struct run *r)
 {
-    struct watcher watchers[SERVERS + 1] = {{0}};
+    struct watcher watchers[SERVERS + 1] = {{}};
     for (;; clock_sleep(2000)) {
         struct attempt attempt = run_attempt(r);
         for (size_t i = 0; known_servers_read(r) && run_read_status(r) && i < r->n_servers; i++) {

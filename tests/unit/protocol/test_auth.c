@@ -178,7 +178,7 @@ static void attributes_and_db_arrive(void)
     struct server_auth_opts so = server_opts(AUTH_SHA2);
     int calls = 0;
     so.lookup_arg = &calls;
-    struct login l = {0};
+    struct login l = {};
     login_open(&l, &co, &so);
     login_run(&l);
     const struct server_auth_result *r = server_auth_result(l.sa);
@@ -203,7 +203,7 @@ static void root_on_the_socket(void)
         struct server_auth_opts so = server_opts(AUTH_SHA2);
         so.is_local = local;
         so.admit_root = admit;
-        struct login l = {0};
+        struct login l = {};
         login_open(&l, &co, &so);
         login_run(&l);
         UNIT_INT(l.client, local && admit ? 1 : E_DENIED);
@@ -282,12 +282,12 @@ static void tls_modes(void)
 static void tls_required_but_not_offered(void)
 {
     struct errmsg em = {""};
-    struct tls_files none = {0};
+    struct tls_files none = {};
     struct tls_ctx *ctx = tls_client_ctx(TLS_REQUIRED, &none, &em);
     struct client_auth_opts co = {
         .user = "repl", .password = "repl1234", .tls_mode = TLS_REQUIRED, .tls = ctx};
     struct server_auth_opts so = server_opts(AUTH_SHA2);
-    struct login l = {0};
+    struct login l = {};
     login_open(&l, &co, &so);
     login_run(&l);
     UNIT_INT(l.client, E_TLS);
@@ -302,7 +302,7 @@ static void server_that_wants_tls(void)
     struct client_auth_opts co = {.user = "repl", .password = "repl1234"};
     struct server_auth_opts so = server_opts(AUTH_SHA2);
     so.require_tls = true;
-    struct login l = {0};
+    struct login l = {};
     login_open(&l, &co, &so);
     login_run(&l);
     UNIT_INT(l.server, E_DENIED);
@@ -386,7 +386,7 @@ static void full_over_rsa(void)
                                   .user = "repl",
                                   .password = "a password that is longer than the salt"};
     struct server_auth_opts so = server_opts(AUTH_SHA2);
-    struct full f = {0};
+    struct full f = {};
     UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
     UNIT_UINT(f.p.len, 1);
     UNIT_UINT(f.p.data[0], 2);
@@ -429,7 +429,7 @@ static void bad_keys_are_refused(void)
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct client_auth_opts co = {
             .trust.rule = TRUST_PINNED, .user = "repl", .password = "repl1234"};
-        struct full f = {0};
+        struct full f = {};
         UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
         UNIT_INT(full_say(&f, texts[i], strlen(texts[i])), E_MALFORMED);
         UNIT_UINT(wire_output(f.cw)->len, 0);
@@ -440,14 +440,14 @@ static void bad_keys_are_refused(void)
 static void an_untrusted_key_gets_no_password(void)
 {
     struct client_auth_opts co = {.user = "repl", .password = "repl1234"};
-    struct full f = {0};
+    struct full f = {};
     UNIT_INT(full_begin(&f, &co), E_DENIED);
     UNIT_UINT(f.p.len, 0);
     full_end(&f);
 
     co.trust.rule = TRUST_PINNED;
     server_key_fingerprint("rsa", "real", 4, co.trust.pin.rsa);
-    f = (struct full){0};
+    f = (struct full){};
     UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
     UNIT_INT(full_say(&f, "\1other", 6), E_DENIED);
     full_end(&f);
@@ -457,12 +457,12 @@ static void full_without_rsa(void)
 {
     struct client_auth_opts co = {
         .trust.rule = TRUST_PINNED, .user = "repl", .password = "repl1234", .no_rsa = true};
-    struct full f = {0};
+    struct full f = {};
     UNIT_INT(full_begin(&f, &co), E_UNSUPPORTED);
     UNIT_UINT(f.p.len, 0);
     full_end(&f);
     co.local = true; /* on a local socket the password may be sent in clear */
-    f = (struct full){0};
+    f = (struct full){};
     UNIT_INT(full_begin(&f, &co), CLIENT_AUTH_MORE);
     UNIT_UINT(f.p.len, 9);
     UNIT_MEM(f.p.data, "repl1234", 9);

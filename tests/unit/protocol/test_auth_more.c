@@ -231,7 +231,7 @@ static void make_keys(void)
     buf_init(&pem, 1 << 16);
     UNIT_INT(tls_self_signed(names, 1, 1700000000, 7, &cert, &key, &em), 0);
     struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
-    struct tls_files none = {0};
+    struct tls_files none = {};
     server_tls = tls_server_ctx(&files, &em);
     client_tls = tls_client_ctx(TLS_REQUIRED, &none, &em);
     UNIT_INT(auth_rsa_make(&pem, &em), 0);
@@ -436,7 +436,7 @@ static int say(struct scripted *s, const void *data, size_t n)
     int rc = wire_next(s->client, &p, &s->why);
     rc = rc == 1 ? client_auth_packet(s->ca, s->client, &p, &s->why) : rc;
     move(s->client, s->server);
-    s->answer = (struct packet){0};
+    s->answer = (struct packet){};
     if (rc == CLIENT_AUTH_MORE) {
         wire_next(s->server, &s->answer, NULL);
     }
@@ -485,7 +485,7 @@ static void sha256_by_rsa(void)
     make_keys();
     /* MariaDB sends its key without the byte 01 in front. */
     for (int with_head = 0; with_head <= 1; with_head++) {
-        struct scripted s = {0};
+        struct scripted s = {};
         char key[4096];
         char password[AUTH_RSA_OUT_MAX];
         size_t got;
@@ -504,7 +504,7 @@ static void sha256_by_rsa(void)
         UNIT_INT(client_auth_result(s.ca)->plugin, AUTH_SHA256);
         script_end(&s);
     }
-    struct scripted s = {0};
+    struct scripted s = {};
     script_begin(&s, "");
     UNIT_INT(say(&s, switch_sha256, sizeof(switch_sha256)), CLIENT_AUTH_MORE);
     UNIT_UINT(s.answer.len, 1);
@@ -515,7 +515,7 @@ static void sha256_by_rsa(void)
 
 static void switch_to_ed25519(void)
 {
-    struct scripted s = {0};
+    struct scripted s = {};
     script_begin(&s, "secret");
     /* The packet has no NUL at its end. */
     UNIT_INT(say(&s, switch_ed25519, sizeof(switch_ed25519) - 1), CLIENT_AUTH_MORE);
@@ -532,13 +532,13 @@ static void switch_to_ed25519(void)
 static void cut_and_wrong(void)
 {
     for (size_t cut = 2; cut < sizeof(switch_ed25519) - 1; cut++) {
-        struct scripted s = {0};
+        struct scripted s = {};
         script_begin(&s, "secret");
         UNIT_TRUE(say(&s, switch_ed25519, cut) < 0);
         script_end(&s);
     }
     for (size_t cut = 2; cut < sizeof(switch_sha256) - 1; cut++) {
-        struct scripted s = {0};
+        struct scripted s = {};
         script_begin(&s, "secret");
         UNIT_TRUE(say(&s, switch_sha256, cut) < 0);
         script_end(&s);
@@ -546,13 +546,13 @@ static void cut_and_wrong(void)
     static const char *const keys[] = {"\x01", "-----BEGIN PUBLIC KEY-----\n", "\x01\x04",
                                        "\376client_ed25519", "x"};
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        struct scripted s = {0};
+        struct scripted s = {};
         script_begin(&s, "secret");
         UNIT_INT(say(&s, switch_sha256, sizeof(switch_sha256)), CLIENT_AUTH_MORE);
         UNIT_TRUE(say(&s, keys[i], strlen(keys[i])) < 0);
         script_end(&s);
     }
-    struct scripted s = {0};
+    struct scripted s = {};
     script_begin(&s, "secret");
     UNIT_INT(say(&s, switch_ed25519, sizeof(switch_ed25519) - 1), CLIENT_AUTH_MORE);
     /* With ed25519 the client never sends the password itself, even if the server asks for it. */

@@ -9,7 +9,7 @@
 /* 100 MB/s for one hour of the day, and 4 MB/s in the others. */
 static struct binlog_history busy_day(void)
 {
-    struct binlog_history h = {0};
+    struct binlog_history h = {};
     for (unsigned i = 0; i < 2 * RATE_HOURS; i++) {
         binlog_history_add(&h, HOUR(i / 2) + i, i / 2 == 10 ? 180 * GB : 72 * GB / 10);
     }
@@ -32,7 +32,7 @@ static void short_times_go_by_the_busiest_hour_and_long_ones_by_the_day(void)
 
 static void a_burst_is_not_extrapolated_and_is_forgotten(void)
 {
-    struct binlog_history h = {0};
+    struct binlog_history h = {};
     binlog_history_add(&h, HOUR(0), GB);
     UNIT_UINT(binlog_rate_bytes(binlog_history_rate(&h, HOUR(0), RATE_HOURS), RATE_DAY_S), GB);
     UNIT_UINT(binlog_history_rate(&h, HOUR(23), RATE_HOURS).day, GB);
@@ -51,7 +51,7 @@ static void the_peak_outlasts_a_weekend_but_not_a_year(void)
 
 static void a_wrong_clock_does_not_stop_the_history(void)
 {
-    struct binlog_history h = {0};
+    struct binlog_history h = {};
     binlog_history_add(&h, HOUR(100000), GB);
     binlog_history_add(&h, HOUR(1), 2);
     binlog_history_add(&h, HOUR(0), 3);

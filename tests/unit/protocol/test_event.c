@@ -300,7 +300,7 @@ static void format_with_a_hidden_version(void)
     for (size_t i = 0; i < 2; i++) {
         const struct sample *s = sample_named(names[i]);
         struct event_format f;
-        uint8_t fde[EVENT_FORMAT_MAX] = {0};
+        uint8_t fde[EVENT_FORMAT_MAX] = {};
         UNIT_REQUIRE(s->events[0].size <= sizeof fde);
         memcpy(fde, s->data + 4, s->events[0].size);
         memset(fde + EVENT_HEADER_SIZE + 2, 0, EVENT_VERSION_SIZE - 1);

@@ -37,7 +37,7 @@ static enum server_match full_pass(struct verification *v, const char *table, ui
 
 static void a_partial_pass_completes_a_full_one(void)
 {
-    struct verification v = {0};
+    struct verification v = {};
     UNIT_UINT(full_pass(&v, "a", 1), MATCH_DIFFERS);
     UNIT_UINT(verification_time(&v), 0);
     begin(&v, OPERATOR_PARTIAL);
@@ -52,7 +52,7 @@ static void a_partial_pass_completes_a_full_one(void)
 
 static void neither_a_gap_nor_an_older_pass_clears_a_difference(void)
 {
-    struct verification v = {0};
+    struct verification v = {};
     begin(&v, LEADER_FULL);
     begin(&v, OPERATOR_PARTIAL);
     note(&v, OPERATOR_PARTIAL, "a", 1);
@@ -69,7 +69,7 @@ static void neither_a_gap_nor_an_older_pass_clears_a_difference(void)
 
 static void a_waiver_covers_only_what_was_known(void)
 {
-    struct verification v = {0};
+    struct verification v = {};
     full_pass(&v, "a", 2);
     v.objects.all[0].is_waived = true;
     UNIT_UINT(full_pass(&v, "a", 2), MATCH_WAIVED);
@@ -80,7 +80,7 @@ static void a_waiver_covers_only_what_was_known(void)
 
 static void a_verdict_of_version_0_4_protects_only_backups_and_is_not_passed_on(void)
 {
-    struct verification v = {0}, read;
+    struct verification v = {}, read;
     LOCAL_BUF(hex, 1 << 16);
     full_pass(&v, "a", 1);
     UNIT_TRUE(verification_casts_doubt(&v, 300));
@@ -94,7 +94,7 @@ static void a_verdict_of_version_0_4_protects_only_backups_and_is_not_passed_on(
 
 static void many_differences_fit_into_the_record(void)
 {
-    struct verification v = {0}, read;
+    struct verification v = {}, read;
     LOCAL_BUF(hex, 1 << 16);
     begin(&v, LEADER_FULL);
     for (int i = 0; i < 100; i++) {
@@ -116,7 +116,7 @@ static void a_source_change_passes_a_difference_on(void)
                                    other_replica[] = {MATCH_UNVERIFIED, MATCH_WAIVED,
                                                       MATCH_DIFFERS};
     for (enum blame blame = BLAME_SOURCE; blame <= BLAME_REPLICA; blame++) {
-        struct verification promoted = {0}, old = {0}, other = {.covered_at = 1};
+        struct verification promoted = {}, old = {}, other = {.covered_at = 1};
         full_pass(&promoted, "a", 1);
         promoted.objects.all[0].known.blame = (uint8_t)blame;
         verification_rebase_old_source(&old, &promoted, true);
@@ -130,10 +130,9 @@ static void a_source_change_passes_a_difference_on(void)
 static void only_an_unexcused_difference_prevents_a_promotion(void)
 {
     for (enum server_match match = 0; match < SERVER_MATCHES; match++) {
-        struct promotion p =
-            decide_promotion(&(struct policy){.mode = MODE_MANAGED},
-                             (struct server_status){.startup = STARTUP_GATE, .match = match},
-                             &(struct check_set){0});
+        struct promotion p = decide_promotion(
+            &(struct policy){.mode = MODE_MANAGED},
+            (struct server_status){.startup = STARTUP_GATE, .match = match}, &(struct check_set){});
         UNIT_UINT(p.fitness, match == MATCH_DIFFERS ? FIT_WITH_LOSS : FIT_NOW);
         UNIT_UINT(p.may_differ, match >= MATCH_WAIVED);
         UNIT_UINT(p.is_verified, match == MATCH_VERIFIED);
@@ -170,7 +169,7 @@ static void the_duration_of_a_pass_is_measured_or_estimated(void)
 
 static void the_leader_rests_between_passes(void)
 {
-    struct verification v = {0};
+    struct verification v = {};
     struct verify_facts f = {.is_candidate = true, .now = 201, .interval = 600};
     UNIT_UINT(decide_verification(&v, &f), VERIFY_FIRST);
     f.status.data = DATA_SUSPECT;

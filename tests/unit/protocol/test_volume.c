@@ -10,7 +10,7 @@ enum { HOUR = 60 /* minutes */, DAY = 24 * HOUR };
 
 static const struct volume_io TRICKLE = {7000, 100000, 20, true}, FLOOD = {7000, GB, 900, true},
                               SEEKS = {7000, 3000000, 700, true}, READS = {7000, GB, 900, false},
-                              UNKNOWN = {0};
+                              UNKNOWN = {};
 
 static enum volume_health judge(uint64_t took_ms, uint64_t running_ms, struct volume_io io)
 {
@@ -53,8 +53,8 @@ struct warnings {
 
 static struct warnings watch(uint64_t (*free_at)(uint64_t minute), uint64_t minutes)
 {
-    struct space_history h = {0};
-    struct warnings w = {0};
+    struct space_history h = {};
+    struct warnings w = {};
     for (uint64_t minute = 1; minute < minutes; minute++) {
         bool has_warned = h.full_in_s;
         space_history_add(&h, minute * 60000, free_at(minute), SIZE);

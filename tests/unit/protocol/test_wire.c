@@ -276,7 +276,7 @@ static bool tls_pair_open(struct tls_pair *t)
     buf_init(&key, 1 << 16);
     UNIT_INT(tls_self_signed(names, 2, 1700000000, 42, &cert, &key, &em), 0);
     struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
-    struct tls_files none = {0};
+    struct tls_files none = {};
     t->server_ctx = tls_server_ctx(&files, &em);
     t->client_ctx = tls_client_ctx(TLS_REQUIRED, &none, &em);
     buf_free(&cert);

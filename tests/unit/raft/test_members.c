@@ -44,7 +44,7 @@ static struct entry_member plan_of(uint64_t id, enum member_goal goal, bool fres
 
 static void a_plan_begins_and_ends(void)
 {
-    struct state_members m = {0};
+    struct state_members m = {};
     struct entry_member add = plan_of(4, MEMBER_VOTER, true),
                         done = {.verb = MEMBER_DONE, .id = 4, .goal = MEMBER_VOTER, .counter = 1};
     UNIT_INT(apply(&m, &add), 0);
@@ -80,7 +80,7 @@ static void a_counter_is_given_once(void)
 
 static void an_id_is_retired_for_good(void)
 {
-    struct state_members m = {0};
+    struct state_members m = {};
     struct entry_member gone = plan_of(3, MEMBER_GONE, false), add = plan_of(3, MEMBER_VOTER, true);
     struct entry_member done = {.verb = MEMBER_DONE, .id = 3, .goal = MEMBER_GONE};
     UNIT_TRUE(!state_members_retired(&m, 3));
@@ -353,7 +353,7 @@ static enum join_verdict ask_as(struct cluster *c, uint64_t id, uint64_t incarna
                                 const char *cluster, char *text, size_t size)
 {
     struct message_join j = {.level = MESSAGE_LEVEL, .id = id, .incarnation = incarnation};
-    struct message_join_answer a = {0};
+    struct message_join_answer a = {};
     enum message_kind kind;
     struct buf request, answer;
     struct cur body;

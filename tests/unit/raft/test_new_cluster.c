@@ -45,7 +45,7 @@ struct variation {
     const struct record *old_record; /* the log has it at level 2, before the level rises */
 };
 
-static const struct rio_handler no_handler = {0};
+static const struct rio_handler no_handler = {};
 static unsigned dirs;
 
 /* ---- a data directory ---- */
@@ -208,7 +208,7 @@ static char *prepare(const struct variation *v)
 
 static bool says_alone(const struct raft_configuration *configuration, uint64_t incarnation)
 {
-    struct formation_member m = {0};
+    struct formation_member m = {};
     const struct raft_server *me = configuration_find(configuration, SELF);
     return configuration->n == 1 && me && me->role == RAFT_VOTER &&
            !formation_address_parse(me->address, &m) && m.incarnation == incarnation &&
@@ -320,7 +320,7 @@ static int life(const char *dir, uint64_t fail_at)
 
 static void one_becomes_a_cluster(void)
 {
-    struct variation v = {0};
+    struct variation v = {};
     struct recover r;
     struct errmsg em = {""};
     char *dir = prepare(&v);
@@ -432,7 +432,7 @@ static void only_what_needs_version_0_3_is_refused(void)
 
 static void sim_prepares(const struct sim_life *life, void *arg)
 {
-    struct variation v = {0};
+    struct variation v = {};
     (void)arg;
     UNIT_INT(env_make_dir(life->env, "/", "d", NULL), 0);
     prepare_in(life->env, SIM_DIR, &v);
@@ -530,7 +530,7 @@ static void a_call_that_fails(void)
     /* test_env counts each name in a directory listing as a call, but such a call cannot fail. So
      * only 10 calls in a row that did not fail mean that the recovery has no more calls. */
     unsigned failed = 0, new = 0, missed = 0;
-    struct variation v = {0};
+    struct variation v = {};
     uint64_t at = 0;
     char *whole = prepare(&v);
     for (int end = 0; missed < 10 && at < STEPS_MAX;) {
@@ -607,7 +607,7 @@ static void says(const char *text, const char *what)
 
 static void it_says_what_may_be_lost_and_asks(void)
 {
-    struct variation v = {0};
+    struct variation v = {};
     struct errmsg em;
     char text[TEXT_MAX];
     char *dir = prepare(&v);

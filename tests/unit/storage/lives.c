@@ -140,7 +140,7 @@ bool lives_fail(const struct story *story, int errnum, bool for_good, uint64_t f
 {
     struct fault fault = {.at = first, .errnum = errnum, .for_good = for_good};
     int end = 0;
-    *tally = (struct lives_tally){0};
+    *tally = (struct lives_tally){};
     for (unsigned missed = 0; missed < 4 && end >= 0; fault.at += every) {
         /* Stop after four numbers in a row at which no call could fail. One is not enough: a name
          * in a listing has a number too, but cannot fail. */

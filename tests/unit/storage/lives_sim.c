@@ -244,7 +244,7 @@ static bool crash_with(const struct story *story, uint64_t seed, struct lives_ta
 bool lives_crash(const struct story *story, struct lives_tally *tally)
 {
     bool right = true;
-    *tally = (struct lives_tally){0};
+    *tally = (struct lives_tally){};
     for (uint64_t seed = unit_seed(); right && seed < unit_seed() + SEEDS; seed++) {
         right = crash_with(story, seed, tally);
     }

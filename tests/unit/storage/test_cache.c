@@ -246,7 +246,7 @@ static struct reading read_from(struct node *node, size_t txn, bool by_gtid, siz
 {
     const struct history_txn *first = &w.history->txns[txn];
     LOCAL_GTIDS(have) = gtid_set_new(w.history->flavour);
-    struct reading reading = {0};
+    struct reading reading = {};
     struct iterator *r, *next;
     struct errmsg em;
     for (size_t i = 0; i < txn; i++) {

@@ -251,7 +251,7 @@ static void a_list_can_lose_its_oldest_files(void)
             struct filelist *rest, *again;
             struct buf bytes;
             from = rng_below(&rng, 4) ? (size_t)rng_below(&rng, m.n / 2 + 1) : m.n - 1;
-            UNIT_REQUIRE(filelist_purge(m.list, from, (struct filelist_kept){0}, &rest, NULL) == 0);
+            UNIT_REQUIRE(filelist_purge(m.list, from, (struct filelist_kept){}, &rest, NULL) == 0);
             for (size_t i = 0; i < from; i++) {
                 gtid_set_free(m.before[i]);
             }

@@ -147,7 +147,7 @@ static void what_a_purge_left_is_removed(void)
         add_file(&rig, 1, name);
     }
     UNIT_TRUE(binlog_read(rig.loop, &old, "%s/binlog/files.1", rig.dir));
-    store_purge(rig.store, ++rig.index, 1, "mysql-bin.000005", (struct filelist_kept){0});
+    store_purge(rig.store, ++rig.index, 1, "mysql-bin.000005", (struct filelist_kept){});
     test_env_run(rig.loop);
     UNIT_TRUE(!is_there(&rig, "binlog/files.1") && !is_there(&rig, "binlog/1/mysql-bin.000003"));
     char *path = mem_printf("%s/binlog", rig.dir);

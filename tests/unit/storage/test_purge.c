@@ -156,7 +156,7 @@ static void close_fix(struct fix *f)
 static void purge_to(struct fix *f, size_t file)
 {
     store_purge(f->store, ++f->index, binlog_era(file), files[file]->name,
-                (struct filelist_kept){0});
+                (struct filelist_kept){});
     test_env_run(f->loop);
 }
 
@@ -242,7 +242,7 @@ static void a_purge_between_two_looks_is_no_damage(void)
     bool refused = false;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "two-looks", 3);
-    store_purge(f.store, ++f.index, 1, files[2]->name, (struct filelist_kept){0});
+    store_purge(f.store, ++f.index, 1, files[2]->name, (struct filelist_kept){});
     do { /* after each message, try to start iterators */
         int rv = iterator_open_position(&f.sub, 1, files[0]->name, 4, &r, &em);
         UNIT_TRUE(refused ? rv == ITERATOR_UNKNOWN_FILE : rv == 0 || rv == ITERATOR_UNKNOWN_FILE);
@@ -290,7 +290,7 @@ static void a_name_may_come_again(void)
 {
     struct fix f;
     open_fix(&f, "again", 5);
-    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){0});
+    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){});
     /* The new file comes before the old one of the same name is removed. */
     binlog_put(f.store, files[3], 2, 3000, &f.index);
     test_env_run(f.loop);
@@ -305,7 +305,7 @@ static void a_purge_goes_on_after_a_stop(void)
 {
     struct fix f;
     open_fix(&f, "stop", 6);
-    store_purge(f.store, ++f.index, 2, files[5]->name, (struct filelist_kept){0});
+    store_purge(f.store, ++f.index, 2, files[5]->name, (struct filelist_kept){});
     close_fix(&f);
     binlog_load_eras(files, N);
     struct env *env = test_env_new(1);
@@ -329,11 +329,11 @@ static void a_large_file_is_deleted_on_another_thread(void)
     struct fix f;
     open_fix(&f, "trash", 5); /* with lives_options, the first file of each era is large */
 
-    store_purge(f.store, ++f.index, 1, files[1]->name, (struct filelist_kept){0});
+    store_purge(f.store, ++f.index, 1, files[1]->name, (struct filelist_kept){});
     test_env_run(f.loop);
     UNIT_TRUE(!binlog_is_there(f.loop, f.dir, "trash/1.mysql-bin.000001"));
     test_env_hold(f.loop, "trash", true);
-    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){0});
+    store_purge(f.store, ++f.index, 2, files[4]->name, (struct filelist_kept){});
     binlog_put(f.store, files[5], binlog_era(5), 3000, &f.index);
     test_env_run(f.loop);
     UNIT_TRUE(!binlog_is_there(f.loop, f.dir, "binlog/2/mysql-bin.000001") &&

@@ -278,7 +278,7 @@ static void a_file_that_is_missing_is_damage(void)
     UNIT_UINT(store_damages(store, &damages), 1);
     UNIT_STR(damages[0].name, files[0]->name);
     store_purge(store, ++index, 1, files[1]->name,
-                (struct filelist_kept){0}); /* now nobody needs the file */
+                (struct filelist_kept){}); /* now nobody needs the file */
     UNIT_UINT(store_damages(store, &damages), 0);
     store_unsubscribe(&sub, left);
     test_env_run(loop);

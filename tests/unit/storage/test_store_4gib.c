@@ -200,7 +200,7 @@ static void check_iterators(struct rig *rig)
             UNIT_INT(iterator_open_gtid(&rig->sub, have, &r, &em), 0);
             UNIT_STR(em.text, "");
             /* The first event comes without reading the huge transaction. */
-            UNIT_TRUE(at < LINE || iterator_next(r, &(struct iterator_event){0}, &em) == 1);
+            UNIT_TRUE(at < LINE || iterator_next(r, &(struct iterator_event){}, &em) == 1);
             iterator_close(r);
         }
         below += at < LINE;

@@ -373,7 +373,7 @@ static void purge_more(struct env_msg *msg)
     if (written > 2) {
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06u", written - 1);
-        store_purge(store, ++at_index, 1, name, (struct filelist_kept){0});
+        store_purge(store, ++at_index, 1, name, (struct filelist_kept){});
     }
     if (written < PURGES) {
         store_drain(store, purged_some, NULL);

@@ -90,7 +90,7 @@ static void note(const char *path, const char *text, size_t n)
 
 static void put_rows(struct wire *w, uint32_t caps, const char *answer, enum answer_kind kind)
 {
-    struct column columns[COLUMNS_MAX] = {{0}};
+    struct column columns[COLUMNS_MAX] = {{}};
     size_t ncols = 0;
     char *text = mem_str(answer), *lines = text, *line = strsep(&lines, "\n"), *cell;
     while (answer[0] && (cell = strsep(&line, "\t"))) {
@@ -257,7 +257,7 @@ void fake_node_start(struct fake_node *node, const struct fake_answer *answers, 
                      const char *certificate)
 {
     static unsigned count;
-    *node = (struct fake_node){0};
+    *node = (struct fake_node){};
     snprintf(node->socket, sizeof node->socket, "%.80s/s%u", unit_tmpdir(), ++count);
     snprintf(node->log, sizeof node->log, "%.80s/log%u", unit_tmpdir(), count);
     struct server s = {.answers = answers, .n = n, .tcp = tcp, .log = node->log};

@@ -178,7 +178,7 @@ static void keys_sort_like_the_log_and_give_their_names_back(void)
             struct layout_object object = {kind, names[i], 8, 10}, back;
             LOCAL_STR(key) = layout_key("c", &object);
             UNIT_TRUE(layout_parse("c", key, &back) &&
-                      !layout_parse("d", key, &(struct layout_object){0}));
+                      !layout_parse("d", key, &(struct layout_object){}));
             UNIT_TRUE(back.kind == kind && layout_compare_names(&back.name, &names[i]) == 0);
             if (kind == LAYOUT_PIECE) {
                 UNIT_TRUE(strcmp(last, key) < 0 && back.from == 8 && back.to == 10);

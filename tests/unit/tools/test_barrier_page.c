@@ -22,7 +22,7 @@ static bool holds(const struct page *page, const char *file, uint64_t offset)
 
 static void a_position_covers_what_precedes_it(void)
 {
-    struct page page = {0};
+    struct page page = {};
     CU_ASSERT(!holds(&page, "bin.000001", 4));
     store(&page, 1, "bin.999999", 500);
     store(&page, 1, "bin.999999", 400); /* from a deposed leader */
@@ -35,7 +35,7 @@ static void a_position_covers_what_precedes_it(void)
 
 static void after_a_reset_only_a_later_era_counts(void)
 {
-    struct page page = {0};
+    struct page page = {};
     store(&page, 1, "bin.000007", 500);
     page.is_reset = true;
     store(&page, 1, "bin.000007", 600);
@@ -46,7 +46,7 @@ static void after_a_reset_only_a_later_era_counts(void)
 
 static void a_late_order_undoes_neither_a_newer_one_nor_an_override(void)
 {
-    struct page page = {0};
+    struct page page = {};
     barrier_obey(&page, 2, true);
     barrier_obey(&page, 1, false);
     CU_ASSERT(barrier_read(&page).is_armed);

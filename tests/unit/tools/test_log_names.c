@@ -17,7 +17,7 @@ static struct run run; /* it has no node, and needs nothing but its failure */
 
 static struct txn_names *read_names(const char *word)
 {
-    run.failure = (struct failure){0};
+    run.failure = (struct failure){};
     return txn_names_read(&run, (char *[]){(char *)word}, 1);
 }
 
@@ -113,7 +113,7 @@ static void the_output_of_find_names_its_transactions(void)
 {
     static const char *const gtids[] = {"0-1-5", UUID ":7", ""};
     static const char statement[] = "UPDATE t\n0-1-6 {\"gtid\": \"0-1-6\"}";
-    struct summary summary = {0};
+    struct summary summary = {};
     summary_begin(&summary);
     summary_set_statement(&summary, statement, strlen(statement));
     for (size_t i = 0; i < 2 * sizeof gtids / sizeof *gtids; i++) {
@@ -122,7 +122,7 @@ static void the_output_of_find_names_its_transactions(void)
         if (i % 2) {
             summary_put_json(&out, &summary, &txn);
         } else {
-            summary_put_line(&out, &summary, &txn, &(struct summary_widths){0});
+            summary_put_line(&out, &summary, &txn, &(struct summary_widths){});
         }
         struct txn_names *names = read_input(buf_cstr(&out));
         UNIT_TRUE(names && txn_names_take(names, &txn) && txn_names_all_found(names));

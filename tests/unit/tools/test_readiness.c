@@ -35,14 +35,14 @@ static bool is_caught_up(struct readiness *r, unsigned own, unsigned committed)
 
 static void under_load_the_position_of_the_previous_poll_is_enough(void)
 {
-    struct readiness r = {0};
+    struct readiness r = {};
     UNIT_TRUE(!is_caught_up(&r, 90, 100));
     UNIT_TRUE(is_caught_up(&r, 100, 110));
 }
 
 static void a_poll_without_a_leader_sets_no_target(void)
 {
-    struct readiness r = {0};
+    struct readiness r = {};
     UNIT_TRUE(!is_caught_up(&r, 20, 0));
     UNIT_TRUE(!is_caught_up(&r, 20, 100));
     UNIT_TRUE(is_caught_up(&r, 100, 100));

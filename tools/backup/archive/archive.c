@@ -266,7 +266,7 @@ int archive_get_closed(struct archive *a, const struct archive_name *name,
                        struct archive_file *file, struct errmsg *em)
 {
     struct layout_object object = {.kind = LAYOUT_DESCRIPTION, .name = *name};
-    *file = (struct archive_file){0};
+    *file = (struct archive_file){};
     return archive_get_object(a, &object, NULL, file, em);
 }
 
@@ -466,7 +466,7 @@ int archive_delete_file(struct archive *a, const struct archive_name *name, stru
     struct layout_object object = {.kind = LAYOUT_EXPIRED, .name = *name};
     LOCAL_STR(mark) = layout_key(a->cluster, &object);
     if (!rv && (file.size || found.n) &&
-        archive_upload(a, mark, (struct span){0}, NULL, em) == E_CANCELED) {
+        archive_upload(a, mark, (struct span){}, NULL, em) == E_CANCELED) {
         return E_CANCELED;
     }
     for (uint64_t at = 0; !rv && at < file.size; at += ARCHIVE_SEGMENT) {

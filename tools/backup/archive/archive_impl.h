@@ -15,7 +15,7 @@ struct archive {
 };
 
 #define LOCAL_ARCHIVE_FILE(name) \
-    __attribute__((cleanup(archive_file_free))) struct archive_file name = {0}
+    __attribute__((cleanup(archive_file_free))) struct archive_file name = {}
 
 /* The two steps of archive_open. The first reads files, but sends nothing to the storage. The
  * second does nothing if the cluster was named. */
@@ -63,7 +63,7 @@ struct object_list {
 };
 
 void object_list_free(struct object_list *list);
-#define LOCAL_OBJECTS(name) __attribute__((cleanup(object_list_free))) struct object_list name = {0}
+#define LOCAL_OBJECTS(name) __attribute__((cleanup(object_list_free))) struct object_list name = {}
 
 /* Adds the objects of layout_folder(kind, name) to the list. */
 int archive_list_objects(struct archive *a, enum layout_kind kind, const struct archive_name *name,

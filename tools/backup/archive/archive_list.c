@@ -21,7 +21,7 @@ enum { LISTINGS = 4 }; /* in a row that lead to nothing, before the caller gives
 void object_list_free(struct object_list *list)
 {
     mem_free(list->items);
-    *list = (struct object_list){0};
+    *list = (struct object_list){};
 }
 
 struct object_search {

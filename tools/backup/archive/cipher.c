@@ -26,7 +26,7 @@ static struct digest cipher_derive(const struct cipher *cipher, const char *purp
 /* Finds keys that somebody has typed: they repeat a pattern, or count. */
 static bool cipher_is_weak(const struct cipher *cipher)
 {
-    bool has_byte[256] = {0}, has_step[256] = {0};
+    bool has_byte[256] = {}, has_step[256] = {};
     unsigned bytes = 0, steps = 0;
     for (size_t i = 0; i < sizeof cipher->key; i++) {
         uint8_t byte = cipher->key[i], step = (uint8_t)(byte - (i ? cipher->key[i - 1] : 0));

@@ -14,7 +14,7 @@ void archive_file_free(struct archive_file *file)
 {
     gtid_set_free(file->before);
     gtid_set_free(file->after);
-    *file = (struct archive_file){0};
+    *file = (struct archive_file){};
 }
 
 void description_put_set(struct buf *out, const struct gtid_set *set)
@@ -79,7 +79,7 @@ static void description_get_name(struct cur *c, struct archive_name *name)
 int description_decode(struct span bytes, struct archive_file *file, struct errmsg *em)
 {
     struct cur c = cur_of(bytes.data, bytes.len);
-    *file = (struct archive_file){0};
+    *file = (struct archive_file){};
     description_get_name(&c, &file->name);
     description_get_name(&c, &file->previous);
     file->is_closed = cur_u8(&c);

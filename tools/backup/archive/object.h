@@ -38,7 +38,7 @@ struct object_label {
 };
 
 void object_label_free(struct object_label *label);
-#define LOCAL_LABEL(name) __attribute__((cleanup(object_label_free))) struct object_label name = {0}
+#define LOCAL_LABEL(name) __attribute__((cleanup(object_label_free))) struct object_label name = {}
 
 /* Fills the empty buffer `out`, and returns its error. */
 int object_make(const struct cipher *cipher, const char *name, struct span content,

@@ -74,8 +74,8 @@ static int opener_load_credentials(const struct archive_access *access, struct o
 
 static void opener_answer(const struct archive_access *access, const struct opener_question *q)
 {
-    struct opener_answer a = {0};
-    union descriptor_space space = {.bytes = {0}};
+    struct opener_answer a = {};
+    union descriptor_space space = {.bytes = {}};
     struct msghdr message = {.msg_iov = &(struct iovec){&a, sizeof a}, .msg_iovlen = 1};
     int fd = -1;
     if (q->kind == ASK_CREDENTIALS) {
@@ -135,7 +135,7 @@ int opener_start(const struct archive_access *access, struct errmsg *em)
 /* Returns false, with errno, if there is no answer. *fd is -1 unless the answer has a file. */
 static bool opener_ask(struct opener_question q, const char *path, struct opener_answer *a, int *fd)
 {
-    union descriptor_space space = {.bytes = {0}};
+    union descriptor_space space = {.bytes = {}};
     struct msghdr message = {.msg_iov = &(struct iovec){a, sizeof *a},
                              .msg_iovlen = 1,
                              .msg_control = &space,

@@ -85,7 +85,7 @@ static int credentials_take(const char *values[CREDENTIAL_PARTS], const char *or
 static int credentials_from_file(const char *path, const char *profile, struct s3_credentials *out,
                                  struct errmsg *em)
 {
-    const char *values[CREDENTIAL_PARTS] = {0};
+    const char *values[CREDENTIAL_PARTS] = {};
     LOCAL_SECRET(text, CREDENTIALS_FILE_MAX);
     int rv = input_read_path(path, &text);
     if (rv) {

@@ -100,7 +100,7 @@ static bool role_field(struct span answer, bool is_xml, const char *name, char *
 /* Reads a time in the format of RFC 3339. */
 static bool role_parse_time(const char *text, time_t *out)
 {
-    struct tm tm = {0}, zone = {0};
+    struct tm tm = {}, zone = {};
     const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
     rest = rest ? strptime(rest + strspn(rest, ".0123456789"), "%z", &zone) : NULL;
     *out = timegm(&tm) - zone.tm_gmtoff;
@@ -336,7 +336,7 @@ static struct {
 
 static int role_renew(struct errmsg *em)
 {
-    struct s3_credentials fresh = {0};
+    struct s3_credentials fresh = {};
     time_t expires = 0;
     int rv = role_fetch(&fresh, &expires, em);
     if (!rv) {

@@ -79,7 +79,7 @@ void survey_free(struct survey *s)
     }
     mem_free(s->files);
     archive_close(s->archive);
-    *s = (struct survey){0};
+    *s = (struct survey){};
 }
 
 /* ---- one file ---- */
@@ -247,7 +247,7 @@ static int survey_list_again(struct survey *s, struct errmsg *em)
             old.n ? bsearch(file, old.files, old.n, sizeof *file, survey_compare_files) : NULL;
         if (known && !known->damages && known->file.is_closed) {
             *file = *known;
-            known->file = (struct archive_file){0};
+            known->file = (struct archive_file){};
         }
     }
     survey_free(&old);

@@ -159,7 +159,7 @@ static uint64_t clone_show_progress(struct copy *c)
 static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
 {
     struct run *r = c->r;
-    struct applier_stall stall = {0};
+    struct applier_stall stall = {};
     uint64_t copied = 0;
     LOCAL_SERVER(second);
     LOCAL_RESULT(answer);
@@ -178,7 +178,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
         }
         uint64_t done = clone_show_progress(c);
         if (done != copied || done == UINT64_MAX) {
-            stall = (struct applier_stall){0};
+            stall = (struct applier_stall){};
             copied = done;
         }
         struct attempt attempt = run_attempt(r);

@@ -155,7 +155,7 @@ static void staging_stop_watchdog(const struct watchdog *w)
 
 static void staging_run_clone(struct creation *c, const char *dir, bool *is_deadlocked)
 {
-    struct applier_stall stall = {0};
+    struct applier_stall stall = {};
     struct run *r = c->r;
     LOCAL_SERVER(session);
     LOCAL_RESULT(answer);

@@ -149,7 +149,7 @@ void grid_print_rows(struct buf *b, const struct result *rows, const char *const
 
 void grid_print_result(struct buf *b, const struct result *rows, bool is_verbatim)
 {
-    __attribute__((cleanup(grid_free))) struct grid titles = {0};
+    __attribute__((cleanup(grid_free))) struct grid titles = {};
     for (size_t column = 0; column < rows->ncols; column++) {
         grid_add(&titles, result_column_name(rows, column));
         for (char *c = titles.cells[column]; *c && !is_verbatim; c++) {

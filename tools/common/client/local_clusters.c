@@ -187,5 +187,5 @@ const struct local_cluster *local_clusters_pick(const struct local_clusters *lis
 void local_clusters_free(struct local_clusters *list)
 {
     mem_free(list->all);
-    *list = (struct local_clusters){0};
+    *list = (struct local_clusters){};
 }

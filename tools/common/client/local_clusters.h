@@ -30,7 +30,7 @@ struct local_clusters {
 };
 
 #define LOCAL_CLUSTERS(name) \
-    __attribute__((cleanup(local_clusters_free))) struct local_clusters name = {0}
+    __attribute__((cleanup(local_clusters_free))) struct local_clusters name = {}
 
 /* The directory that --dir or else $HOLDFAST_DIR names. NULL: neither does. */
 const char *local_clusters_own_dir(const char *option);

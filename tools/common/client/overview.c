@@ -197,7 +197,7 @@ static void overview_put_table(const struct summary *all, size_t n, struct buf *
     static const char titles[COLUMNS][CELL_SIZE] = {
         "CLUSTER", "STATE", "WRITES", "PROTECTED", "SOURCE", "LEADER", "LAG", "ARCHIVE", "PROBLEM"};
     char (*lines)[COLUMNS][CELL_SIZE] = mem_array(n + 1, sizeof *lines);
-    size_t width[COLUMNS] = {0};
+    size_t width[COLUMNS] = {};
     memcpy(lines[0], titles, sizeof titles);
     for (size_t i = 0; i < n; i++) {
         summary_cells(&all[i], lines[i + 1]);

@@ -70,7 +70,7 @@ static bool channel_has_our_account(const struct server *s)
 static struct channel_notes channel_notes(const struct server *s, const struct known_server *k)
 {
     if (!s->channels) {
-        return (struct channel_notes){0};
+        return (struct channel_notes){};
     }
     bool is_on_node = s->source_id ? s->source_id - NODE_SERVER_ID_FIRST < NODE_SERVER_IDS
                                    : k->channel.is_standard;
@@ -92,7 +92,7 @@ static bool channel_notes_are_current(const struct server *s, const struct known
 
 bool channel_begin_change(struct run *r, struct server *s)
 {
-    struct known_server old = {0};
+    struct known_server old = {};
     known_server_read(r, s->server_id, &old);
     struct known_server k = old;
     k.unfinished |= UNFINISHED_RESTART;

@@ -243,7 +243,7 @@ static bool replica_set_source(struct run *r, struct server *s, const struct env
     CHECK(!run_ok(r) || s->asked_replication);
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
     LOCAL_BUF(shown, RUN_TEXT_MAX);
-    struct replica_account hidden = account ? *account : (struct replica_account){0};
+    struct replica_account hidden = account ? *account : (struct replica_account){};
     hidden.password = "...";
     if (!s->channels && s->dialect.has_gtid_domains && !server_look(r, s)) {
         return false;

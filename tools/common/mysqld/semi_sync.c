@@ -148,7 +148,7 @@ struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
 {
     if (!semi_sync_plugin(r, s) ||
         !server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%s_%%'", s->plugin)) {
-        return (struct semi_sync_counters){0};
+        return (struct semi_sync_counters){};
     }
     return (struct semi_sync_counters){
         .acknowledged = semi_sync_counter(r, s, "_yes_tx"),

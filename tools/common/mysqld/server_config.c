@@ -215,7 +215,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
         if (!strncmp(line, "!includedir", 11)) {
             snprintf(config->last_include_dir, PATH_MAX, "%s", config_trim(line + 11));
             LOCAL_STR(pattern) = mem_printf("%s/*.cnf", config->last_include_dir);
-            glob_t found = {0};
+            glob_t found = {};
             (void)glob(pattern, 0, NULL, &found);
             for (size_t i = 0; i < found.gl_pathc; i++) {
                 config_read_file(r, config, found.gl_pathv[i], depth + 1);

@@ -217,7 +217,7 @@ bool known_server_store_marks(struct run *r, const struct known_server *old,
 
 bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t clear)
 {
-    struct known_server old = {0};
+    struct known_server old = {};
     known_server_read(r, server_id, &old);
     struct known_server k = old;
     k.unfinished = (k.unfinished & ~clear) | set;
@@ -226,7 +226,7 @@ bool known_server_mark(struct run *r, uint32_t server_id, uint32_t set, uint32_t
 
 bool known_server_note_demotion(struct run *r, uint32_t server_id, bool is_pending)
 {
-    struct known_server old = {0};
+    struct known_server old = {};
     known_server_read(r, server_id, &old);
     struct known_server k = old;
     k.demotion_pending = is_pending;

@@ -205,8 +205,8 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
     double renew_at = 0, heard_at = clock_seconds(), expire_at = heard_at + EXPIRE_S;
     double password_at = 0;
     struct errmsg password_error = {""};
-    struct relax_worker worker = {0};
-    struct schema_sync schemas = {0};
+    struct relax_worker worker = {};
+    struct schema_sync schemas = {};
     struct write_watch writes = {.cursor = local_writes_end(s)};
     struct standing state = {.forbids_writes = false};
     struct leftovers leftovers = {.has_crashed = false};

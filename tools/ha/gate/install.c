@@ -243,7 +243,7 @@ void gate_install(struct run *r, struct local_server *s, const struct token *tok
     static struct enrolment e; /* r->node points into it */
     LOCAL_SERVER(session);
     LOCAL_PROCESS(p) = local_server_process(r, s);
-    struct installation in = {0};
+    struct installation in = {};
     char program[PATH_MAX];
     if (!install_read_server(r, s) || p.fd < 0) {
         run_fail(r, ERROR_server_not_running, NOT_RUNNING, s->dir);

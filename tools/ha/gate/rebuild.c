@@ -62,7 +62,7 @@ static bool rebuild_has_late_file_change(const struct local_server *s)
     LOCAL_STR(pattern) = mem_printf("%s/*/db.opt", s->dir);
     double since = rebuild_modified_at(binlog) - UNLOGGED_S;
     bool found = false;
-    glob_t files = {0};
+    glob_t files = {};
     (void)glob(pattern, 0, NULL, &files);
     for (size_t i = 0; binlog && i < files.gl_pathc; i++) {
         found |= rebuild_modified_at(files.gl_pathv[i]) > since;

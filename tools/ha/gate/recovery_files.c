@@ -23,7 +23,7 @@
 static glob_t files_find(const char *path, ptrdiff_t n, const char *pattern)
 {
     LOCAL_BUF(escaped, RUN_TEXT_MAX);
-    glob_t found = {0};
+    glob_t found = {};
     for (ptrdiff_t i = 0; i < n; i++) {
         buf_printf(&escaped, "%s%c", strchr("*?[\\", path[i]) ? "\\" : "", path[i]);
     }

@@ -26,7 +26,7 @@ static bool schema_has_changed(const char *path, time_t since)
 static void schema_sync_directory(const char *dir, time_t since)
 {
     LOCAL_STR(pattern) = mem_printf("%s/{db.opt,*.par,.,..}", dir);
-    glob_t files = {0};
+    glob_t files = {};
     (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         const char *path = files.gl_pathv[i];
@@ -45,7 +45,7 @@ static bool schema_scan(const struct local_server *s, time_t since, bool syncs)
 {
     LOCAL_STR(pattern) = mem_printf("%s/*/db.opt", s->dir);
     bool found = false;
-    glob_t files = {0};
+    glob_t files = {};
     (void)glob(pattern, GLOB_NOSORT, NULL, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         char *path = files.gl_pathv[i];

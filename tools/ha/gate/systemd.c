@@ -199,7 +199,7 @@ bool systemd_plan(struct run *r, const struct local_server *s, pid_t pid, const 
 bool systemd_read_drop_in(struct run *r, const char *path, struct installation *in)
 {
     LOCAL_BUF(text, TEXT_MAX);
-    *in = (struct installation){0};
+    *in = (struct installation){};
     if (input_read_path(path, &text)) {
         return run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
     }
@@ -218,7 +218,7 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
 
 void systemd_find_drop_ins(glob_t *found)
 {
-    *found = (glob_t){0};
+    *found = (glob_t){};
     (void)glob(SYSTEMD_DIR "/*.service.d/" SYSTEMD_DROP_IN, 0, NULL, found);
 }
 
@@ -422,7 +422,7 @@ static void systemd_put_nodes(struct buf *text)
 {
     LOCAL_STR(etc) = directory_of(HOLDFAST_CONFIG_FILE);
     LOCAL_STR(pattern) = mem_printf("%s/*.conf", etc);
-    glob_t found = {0};
+    glob_t found = {};
     buf_str(text, " holdfast" SERVICE);
     (void)glob(pattern, 0, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {

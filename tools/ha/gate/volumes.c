@@ -151,11 +151,11 @@ static enum volume_health volume_test_directory(struct volume_memory *m, struct 
 /* A file that cannot be examined counts as growing. */
 [[noreturn]] static void volume_watch_binlog(struct volume_memory *m, const struct local_server *s)
 {
-    struct stat before = {0};
+    struct stat before = {};
     while (true) {
         uint64_t began_at = monotonic_ms();
         LOCAL_STR(path) = local_binlog_file_after(s, "");
-        struct stat st = {0};
+        struct stat st = {};
         if (!path || stat(path, &st) || st.st_ino != before.st_ino ||
             st.st_size != before.st_size) {
             m->binlog_grew_at = monotonic_ms();

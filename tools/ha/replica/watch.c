@@ -96,7 +96,7 @@ struct watched {
 static bool watched_open(struct watched *w)
 {
     struct server *s = &w->server;
-    w->move = (struct auto_move){0};
+    w->move = (struct auto_move){};
     if (server_open(w->r, s, w->known->address) && s->server_id != w->known->server_id) {
         run_fail(w->r, ERROR_other_server,
                  "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",

@@ -215,7 +215,7 @@ void manage_source(struct run *r, const struct manage_options *options)
     p->allow_errant = options->allow_errant;
     p->includes_candidates = true;
     /* --waive replaces the present waivers. Some of those may not apply in managed mode. */
-    p->policy.waived = (struct check_set){0};
+    p->policy.waived = (struct check_set){};
     (void)policy_waive(&p->policy, r->options.waive ? r->options.waive : run_setting(r, "waive"),
                        NULL);
     if (run_ok(r) && preflight_run(r, p, options->named) && p->n < 2 && !manual) {

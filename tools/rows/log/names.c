@@ -116,7 +116,7 @@ static bool add_mariadb(struct txn_names *names, const char *word)
 
 static bool add_place(struct run *r, struct txn_names *names, const char *word)
 {
-    struct range range = {0};
+    struct range range = {};
     LOCAL_STR(text) = mem_str(word);
     char *colon = strrchr(text, ':'), *slash = strchr(text, '/');
     if (!colon || !strchr(text, '.') || strlen(text) >= LOG_FILE_SIZE ||

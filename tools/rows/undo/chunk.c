@@ -91,7 +91,7 @@ void chunk_value(const struct chunk *chunk, size_t i, size_t column, struct valu
 static void match_selected(struct undo *u, struct chunk *chunk)
 {
     const struct table *t = chunk->t;
-    uint16_t slots[SLOTS] = {0}; /* the places of the rows, counted from 1 */
+    uint16_t slots[SLOTS] = {}; /* the places of the rows, counted from 1 */
     for (size_t i = 0; i < chunk->n; i++) {
         size_t at = chunk->rows[i].key % SLOTS;
         while (slots[at]) {

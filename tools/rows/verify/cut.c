@@ -75,7 +75,7 @@ static bool cut_load(struct run *r, uint32_t server_id, uint64_t change, struct 
 static bool cut_list_tables(enum flavour flavour, struct span list, struct lines *tables)
 {
     struct cur c = cur_of(list.data, list.len);
-    for (struct span body = {0}, row; cut_rows_next(&c, &body, &row);) {
+    for (struct span body = {}, row; cut_rows_next(&c, &body, &row);) {
         struct table_map map;
         if (table_map_read_body(flavour, body, &map, NULL)) {
             return false;
@@ -100,7 +100,7 @@ static bool cut_add_keys(struct table *t, struct table_map *map, struct cur list
 {
     LOCAL_BUF(key, RUN_TEXT_MAX);
     struct cell *cells = mem_array(map->n + 1, sizeof *cells);
-    struct span next_body = {0};
+    struct span next_body = {};
     bool is_known = !schema_describe(&t->schema, map, NULL);
     do {
         is_known = is_known && cut_rows_read(row, map, cells) &&
@@ -117,7 +117,7 @@ static bool cut_step(struct comparison *c, struct table *t, void *arg)
     struct cur list = cur_of(work->list.data, work->list.len);
     LOCAL_LINES(keys);
     work->has_keys = table_read_relations(c, t);
-    for (struct span body = {0}, row; work->has_keys && cut_rows_next(&list, &body, &row);
+    for (struct span body = {}, row; work->has_keys && cut_rows_next(&list, &body, &row);
          body.len = 0) {
         struct table_map map;
         if (body.len && !table_map_read_body(c->source.dialect.flavour, body, &map, NULL)) {

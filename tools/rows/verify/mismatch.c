@@ -95,7 +95,7 @@ static void mismatch_take_side(struct comparison *c, const struct table *t,
 
 static bool mismatch_take(struct comparison *c, const struct table *t, struct doubt *d)
 {
-    size_t rows[SIDES] = {0};
+    size_t rows[SIDES] = {};
     for (enum side side = SOURCE; side < SIDES; side++) {
         while (rows[side] < c->answers[side].nrows &&
                strcmp(pair_value(c, side, rows[side], 0), d->key) != 0) {

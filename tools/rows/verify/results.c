@@ -24,7 +24,7 @@ enum { PLACE_FORMAT = 1 };
 
 bool results_read(struct run *r, uint32_t server_id, struct verification *v, uint64_t *now)
 {
-    *v = (struct verification){0};
+    *v = (struct verification){};
     if (run_sql(r, "SHOW VERIFICATION %" PRIu32, server_id) &&
         !verification_read_hex(rows_text(&r->rows, 0, VERIFICATION_Record), v)) {
         run_fail_version(r, "Record");

@@ -56,7 +56,7 @@ static char *walk_guess_index(const struct local_server *s)
     LOCAL_STR(pattern) = mem_printf("%s/*bin*.index", s->dir);
     const char *best = NULL;
     time_t newest = 0;
-    glob_t found = {0};
+    glob_t found = {};
     (void)glob(pattern, 0, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         struct stat st;

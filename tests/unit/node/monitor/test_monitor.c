@@ -433,7 +433,7 @@ static enum loss_step sample(struct loss *loss, bool on, uint64_t yes, uint64_t 
 
 static void windows_begin_and_end(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     /* no protection has begun yet, so none can be lost */
     UNIT_INT(sample(&l, false, 0, 10, false, 0, false, false), LOSS_NONE);
     UNIT_INT(sample(&l, false, 0, 20, true, 9, false, false), LOSS_NONE);
@@ -455,7 +455,7 @@ static void windows_begin_and_end(void)
 
 static void status_off_is_a_window_too(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     UNIT_INT(sample(&l, true, 1, 0, true, 1, false, false), LOSS_NONE);
     /* we have only just connected */
     UNIT_INT(sample(&l, false, 1, 0, true, LOSS_GRACE_S - 1, false, false), LOSS_NONE);
@@ -468,7 +468,7 @@ static void status_off_is_a_window_too(void)
 /* A new source may lose its semi-sync before the first sample. A read-only one commits nothing. */
 static void a_source_that_should_be_protected_is_watched_at_once(void)
 {
-    struct loss loss = {0};
+    struct loss loss = {};
     struct loss_sample s = {
         .counters = {.known = true}, .streaming = true, .streaming_s = LOSS_GRACE_S};
     UNIT_INT(loss_take(&loss, &s), LOSS_NONE);
@@ -483,7 +483,7 @@ static void a_source_that_should_be_protected_is_watched_at_once(void)
  * (`unprotected`). */
 static void what_came_while_semi_sync_was_off_is_a_window(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     struct loss_sample s = {
         .counters = {.known = true, .on = true}, .unprotected = true, .streaming = true};
     UNIT_INT(loss_take(&l, &s), LOSS_NONE); /* no protection has begun yet */
@@ -510,7 +510,7 @@ static struct loss_sample lapse_before_the_proof(struct loss *l)
 
 static void a_proof_covers_the_lapse_before_it(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     struct loss_sample s = lapse_before_the_proof(&l);
     s.awaits_proof = false;
     s.has_barrier = true;
@@ -521,7 +521,7 @@ static void a_proof_covers_the_lapse_before_it(void)
 
 static void a_lapse_is_a_window_if_the_proof_fails(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     struct loss_sample s = lapse_before_the_proof(&l);
     s.awaits_proof = false;
     UNIT_INT(loss_take(&l, &s), LOSS_BEGIN);
@@ -530,7 +530,7 @@ static void a_lapse_is_a_window_if_the_proof_fails(void)
 
 static void a_lapse_is_a_window_if_the_proof_is_overdue(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     struct loss_sample s = {.counters = {.known = true},
                             .streaming = true,
                             .streaming_s = LOSS_GRACE_S,
@@ -593,7 +593,7 @@ static void an_alarm_names_them_although_there_are_500_uuids(void)
 
 static void a_restarted_source_counts_from_zero(void)
 {
-    struct loss l = {0};
+    struct loss l = {};
     UNIT_INT(sample(&l, true, 100, 50, true, 1, false, false), LOSS_NONE);
     UNIT_INT(sample(&l, true, 2, 0, true, 1, false, false), LOSS_NONE);
     /* it was restarted again, and four commits went without an ACK */
@@ -604,7 +604,7 @@ static void a_restarted_source_counts_from_zero(void)
 static void the_next_leader_goes_on(void)
 {
     struct loss l = {.protected_once = true, .no_tx = 7, .yes_tx = 9}, m;
-    struct records records = {0};
+    struct records records = {};
     struct record counters = loss_record(&l, "db1:3306");
     UNIT_TRUE(!loss_stored(&records, "db1:3306").protected_once);
     UNIT_TRUE(!loss_stored(&records, "").protected_once);

@@ -174,7 +174,7 @@ static void yes_needs_a_measurement(void)
     SAYS(s, "unknown", "unobserved");
 
     /* A new leader finds a read-only source. */
-    s.history = (struct writes_history){0};
+    s.history = (struct writes_history){};
     pass(&s, 2, QUIET(.is_unlocked = true, .is_read_only = true));
     SAYS(s, "unknown", "unobserved");
     s.facts.waives_read_only = true;
@@ -283,7 +283,7 @@ static void the_holder_of_a_lock_is_a_steady_guess_unless_the_server_names_it(vo
         {3, "app", "Sleep", 1, "", NULL},
         {4, "app", "Query", 1, "Waiting for global read lock", "/* x */ insert into t values (1)"},
         {5, "dba", "Query", 5, "Waiting for backup lock", "ALTER TABLE t FORCE"}};
-    struct process_summary s = {0};
+    struct process_summary s = {};
     SUMMARIZE(&s, rows, .locked_s = 4);
     UNIT_TRUE(s.global_waiters == 1 && s.holder.id == 2 && s.holder.is_guess);
     rows[1].seconds = 0;
@@ -298,7 +298,7 @@ static void the_time_before_a_commit_does_not_count(void)
     struct session_row rows[] = {
         {1, "batch", "Query", 600, "waiting for handler commit", "UPDATE t SET a = 1"},
         {2, "dba", "Query", 900, "committing alter table to storage engine", "ALTER TABLE t"}};
-    struct process_summary s = {0};
+    struct process_summary s = {};
     SUMMARIZE(&s, rows, .elapsed_s = 1);
     UNIT_TRUE(s.committer.id == 1 && s.commit_s == 0);
     rows[0].seconds++;
@@ -312,7 +312,7 @@ static void the_time_before_a_commit_does_not_count(void)
 static void a_rollback_is_no_commit_if_the_server_tells_them_apart(void)
 {
     const struct session_row rows[] = {{1, "batch", "Query", 9, "query end", "DELETE FROM t"}};
-    struct process_summary s = {0};
+    struct process_summary s = {};
     SUMMARIZE(&s, rows, .names_commit_stage = true);
     UNIT_TRUE(s.committers == 0 && s.old_writers == 1);
     SUMMARIZE(&s, rows, .names_commit_stage = false);
@@ -324,7 +324,7 @@ static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
     struct session_row rows[] = {
         {1, PROBE_ACCOUNT "x", "Query", 9, "Commit", "COMMIT"},
         {2, "dba", "Query", 10, "Writing to net", "/* GUI */ -- mine\n# too\nshow binlog events"}};
-    struct process_summary s = {0};
+    struct process_summary s = {};
     SUMMARIZE(&s, rows, .elapsed_s = 1);
     UNIT_UINT(s.probe_commit_s, 0);
     rows[1].seconds = 5;
@@ -345,7 +345,7 @@ static void the_busiest_account_is_found_among_50000_sessions(void)
                                        {2, "leak", "Sleep", 9, "", NULL},
                                        {3, "cron", "Sleep", 9, "", NULL},
                                        {4, "leak", "Sleep", 9, "", NULL}};
-    struct process_summary s = {0};
+    struct process_summary s = {};
     summarize(&s, (struct process_context){.is_full = true}, rows, 4, 12500);
     UNIT_STR(s.busiest.user, "leak");
     UNIT_TRUE(s.busiest_sessions == 25000 && s.sees_others);

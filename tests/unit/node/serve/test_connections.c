@@ -270,7 +270,7 @@ static void ten_thousand_come_and_go(void)
     before = rss_kb();
     for (int round = 0; round < ROUNDS; round++) {
         uint64_t began = env_now(env);
-        size_t in[2] = {0};
+        size_t in[2] = {};
         WAIT_FOR(crowd_is_connected(from, in));
         WAIT_FOR(serve_sessions(node.serve) == c.n); /* the last ones may still be in the backlog */
         size_t open = fd_count(), peak = rss_kb();

@@ -634,7 +634,7 @@ static void lets_who_may_have_it_all_come_again(void)
     WAIT_FOR(both_have_begun());
     store_file(node.store, ++node.index, 0, 1, "mysql-bin.000002", NULL);
     store_file(node.store, ++node.index, 0, 1, "mysql-bin.000003", NULL);
-    store_purge(node.store, ++node.index, 1, "mysql-bin.000003", (struct filelist_kept){0});
+    store_purge(node.store, ++node.index, 1, "mysql-bin.000003", (struct filelist_kept){});
     bool purged = false;
     store_drain(node.store, note, &purged);
     WAIT_FOR(purged);

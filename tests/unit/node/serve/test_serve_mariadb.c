@@ -42,7 +42,7 @@ struct found {
  * source sets (0x0008: no USE statement). */
 static void look_into(const struct client *c, struct found *f)
 {
-    *f = (struct found){0};
+    *f = (struct found){};
     for (size_t at = 0; at < c->stored.len;) {
         const uint8_t *event = c->stored.data + at;
         struct event_header h;
@@ -70,7 +70,7 @@ static void look_into(const struct client *c, struct found *f)
  * gets. From capability 2 on, events that it does not know are left out. */
 static void count_file(const struct binlog *b, int capability, struct found *f, uint64_t *rest)
 {
-    *f = (struct found){0};
+    *f = (struct found){};
     *rest = b->n - b->events[0].end;
     for (size_t i = 0; i < b->n_events; i++) {
         const struct binlog_event *e = &b->events[i];

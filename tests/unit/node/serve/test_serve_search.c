@@ -18,7 +18,7 @@ static void begin_node(void)
 /* The session has the one value that it needs from the loop, so the worker has to do the rest. */
 static void expect_start(struct sql_session *session, const char *clause, const char *want)
 {
-    struct reply reply = {0};
+    struct reply reply = {};
     struct sql_statement *for_loop = NULL;
     LOCAL_STR(sql) = mem_printf("SHOW BINLOG START %s", clause);
     struct sql_vars *from_loop = sql_vars_new();
@@ -47,7 +47,7 @@ static void note_left(struct store_sub *files)
 
 static void the_statement_finds_places(void)
 {
-    struct store_sub files = {0};
+    struct store_sub files = {};
     char gtid[GTID_TEXT_SIZE];
     begin_node();
     store_subscribe(node.store, &files, env, ignore_change);

@@ -28,7 +28,7 @@ static void tables_hold_rows(void)
     table_begin_row(t);
     table_bytes(t, "x\0y", 3);
     table_text(t, NULL);
-    struct reply reply = {0};
+    struct reply reply = {};
     reply_rows(&reply, t);
     size_t n;
     UNIT_INT(reply.kind, REPLY_ROWS);
@@ -58,7 +58,7 @@ static void table_too_large_is_an_error(void)
         table_begin_row(t);
         table_bytes(t, big, n);
     }
-    struct reply reply = {0};
+    struct reply reply = {};
     reply_rows(&reply, t);
     UNIT_INT(reply.kind, REPLY_ERROR);
     UNIT_TRUE(reply.table == NULL);
@@ -191,7 +191,7 @@ static void like_matches(void)
 
 static void verdicts(void)
 {
-    struct state state = {0};
+    struct state state = {};
     struct source_status status = {
         .phase = SOURCE_WAITING, .address = "db1:3306", .error = "refused"};
     struct verdict_facts f = {
@@ -237,7 +237,7 @@ static void verdicts(void)
 static void memory_has_an_end(void)
 {
     static struct budget budget;
-    struct budget_part one = {0}, same = {0}, other = {0}, small = {0}, third = {0};
+    struct budget_part one = {}, same = {}, other = {}, small = {}, third = {};
     budget_log_in(&budget, &one, "a", 0);
     budget_log_in(&budget, &same, "a", 0);
     budget_log_in(&budget, &other, "b", 0);
@@ -260,7 +260,7 @@ static void memory_has_an_end(void)
 static unsigned count_logins(struct budget *budget, const char *account, size_t reserve)
 {
     unsigned n = 0;
-    while (budget_log_in(budget, &(struct budget_part){0}, account, reserve)) {
+    while (budget_log_in(budget, &(struct budget_part){}, account, reserve)) {
         n++;
     }
     return n;
@@ -269,7 +269,7 @@ static unsigned count_logins(struct budget *budget, const char *account, size_t 
 static void connections_have_a_quota_and_a_reserve(void)
 {
     static struct budget budget = {.connections_max = 100};
-    struct budget_part first = {0};
+    struct budget_part first = {};
     UNIT_TRUE(budget_log_in(&budget, &first, "a", 0));
     UNIT_UINT(count_logins(&budget, "a", 0), 74);
     UNIT_UINT(count_logins(&budget, "b", 0), 25);

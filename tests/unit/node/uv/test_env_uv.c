@@ -653,7 +653,7 @@ static void full_device_is_named(void)
 
 static void clocks_and_random(void)
 {
-    uint8_t a[600] = {0}, b[600] = {0};
+    uint8_t a[600] = {}, b[600] = {};
     begin();
     uint64_t t = env_now(env);
     UNIT_TRUE(env_now(env) >= t);

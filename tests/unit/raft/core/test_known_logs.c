@@ -253,7 +253,7 @@ static void a_crash_forgets_nothing_that_was_stored(void)
     for (uint64_t at = 1; at < STEPS_MAX; at++) {
         struct sim *sim = sim_new(unit_seed() + at);
         struct sim_host *host = sim_host_new(sim, "a");
-        struct sim_rounds rounds = {0};
+        struct sim_rounds rounds = {};
         sim_crash_after(host, at, at % 2 ? SIM_POWER : SIM_KILL);
         for (unsigned i = 0; i < ROUNDS; i++) {
             crashed += !sim_life(host, sim_round, &rounds);

@@ -135,7 +135,7 @@ static void purge_some(struct rig *r, struct state *s)
     struct errmsg em;
     struct filelist *rest;
     size_t n = filelist_count(s->files);
-    if (n > 1 && UNIT_TRUE(filelist_purge(s->files, 1 + below(r, n - 1), (struct filelist_kept){0},
+    if (n > 1 && UNIT_TRUE(filelist_purge(s->files, 1 + below(r, n - 1), (struct filelist_kept){},
                                           &rest, &em) == 0)) {
         take_list(s, rest);
     }

@@ -71,7 +71,7 @@ static void a_note_takes_effect_with_its_entry(void)
 
 static void a_flood_displaces_only_itself(void)
 {
-    struct audit audit = {0};
+    struct audit audit = {};
     add_notes(&audit, AUDIT_CHANGE, AUDIT_BY_ADMIN, "ops@%", AUDIT_ADMINS_MAX);
     add_notes(&audit, AUDIT_CHANGE, AUDIT_BY_ACCOUNT, "gate_1@%", 20);
     add_notes(&audit, AUDIT_READ, AUDIT_BY_ADMIN, "dba@%", 20);
@@ -89,7 +89,7 @@ static void a_flood_displaces_only_itself(void)
 
 static void repetitions_are_counted_for_a_while(void)
 {
-    struct audit audit = {0};
+    struct audit audit = {};
     struct audit_note note = note_by(AUDIT_BY_JOB, "root@localhost", 7);
     note.repeats_s = 60;
     for (uint64_t second = 0; second < 90; second++) {

@@ -277,7 +277,7 @@ static void files_must_continue_the_history(void)
     struct store_txn last = {.end = 4},
                      txn = {.end = 54, .gtid = {.flavour = FLAVOUR_MARIADB, .server = 1, .gno = 1}};
     struct buf txns;
-    uint8_t bytes[50] = {0};
+    uint8_t bytes[50] = {};
     buf_init(&txns, 1000);
     buf_init(&b, ENTRY_MAX);
     entry_txn_put(&txns, &last, &txn);
@@ -332,7 +332,7 @@ static int commit(struct state *s, enum flavour flavour, const char *gtid)
     struct store_txn last = {.end = at}, txn = {.end = at + 10};
     struct state_effect effect;
     struct buf b, txns;
-    uint8_t bytes[10] = {0};
+    uint8_t bytes[10] = {};
     if (gtid) {
         UNIT_INT(gtid_parse(&txn.gtid, flavour, gtid, NULL), 0);
     }
@@ -588,7 +588,7 @@ static void passwords_stay_encrypted(void)
     struct state *s = state_new(), *again = NULL;
     struct source_settings source = {.host = "db1", .port = 3306, .password = "geheim"};
     struct entry_user u = {.account = {.name = "repl", .roles = ROLE_REPLICA, .locked = true}};
-    struct seal_key key, none = {0};
+    struct seal_key key, none = {};
     struct state_effect e;
     struct errmsg em;
     struct buf b, m;
