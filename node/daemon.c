@@ -127,7 +127,7 @@ static struct view *new_view(const struct daemon *d)
     snprintf(view->server_uuid, sizeof view->server_uuid, "%s", d->identity.server_uuid);
     LOCAL_BUF(cuts, ENTRY_MAX);
     source_changes_put_cuts(state, &cuts);
-    view->cuts = cuts.len ? mem_str(buf_cstr(&cuts)) : NULL;
+    view->cuts = cuts.len ? mem_str(buf_cstr(&cuts)) : nullptr;
     let_unrecovered_servers_read(state, view);
     view->seal_key = *cluster_seal_key(d->cluster);
     return view;
@@ -136,7 +136,7 @@ static struct view *new_view(const struct daemon *d)
 static void apply_changes(struct env_msg *msg)
 {
     struct daemon *d = CONTAINER_OF(msg, struct daemon, refresh_msg);
-    msg->run = NULL;
+    msg->run = nullptr;
     if (d->stopping) {
         return;
     }
@@ -448,7 +448,7 @@ static void describe_keys(struct daemon *d)
     d->control.certificate_expires = tls_ctx_expires(d->certificate.tls);
     d->control.member_certificate_expires = tls_ctx_expires(d->members.tls.server);
     d->control.secret = (struct span){d->members.text.data, d->members.text.len};
-    d->control.next_secret = file->other_is_previous ? (struct span){NULL, 0} : file->other;
+    d->control.next_secret = file->other_is_previous ? (struct span){nullptr, 0} : file->other;
 }
 
 /* The caller gets the old keys in exchange, and frees them. */
@@ -476,8 +476,8 @@ static void certificate_was_read(void *arg, int code, const char *why,
 {
     struct daemon *d = arg;
     struct errmsg em;
-    struct tls_ctx *tls = code ? NULL : tls_server_ctx(files, &em);
-    d->reloading = NULL;
+    struct tls_ctx *tls = code ? nullptr : tls_server_ctx(files, &em);
+    d->reloading = nullptr;
     if (!tls) {
         env_log(d->loop, ENV_ERROR, "tls: the certificate for clients was not changed: %s",
                 code ? why : em.text);
@@ -522,7 +522,7 @@ static struct env_addr address_for_replicas(const struct config *config)
     if (!config->has_mysql_listen || !is_any_address(addr.host)) {
         return addr;
     }
-    if (*raft && !env_addr_parse(raft, 1, &member, NULL)) {
+    if (*raft && !env_addr_parse(raft, 1, &member, nullptr)) {
         snprintf(addr.host, sizeof addr.host, "%s", member.host);
     } else {
         snprintf(addr.host, sizeof addr.host, "%s",
@@ -689,7 +689,7 @@ static void cluster_closed(void *arg)
 static void serve_closed(void *arg)
 {
     struct daemon *d = arg;
-    d->serve = NULL;
+    d->serve = nullptr;
     cluster_close(d->cluster, cluster_closed, d);
 }
 
@@ -705,7 +705,7 @@ static void stop_parts(struct daemon *d)
     services_stop(&d->control);
     source_stop(d->source);
     lag_free(d->control.lag);
-    d->control.lag = NULL;
+    d->control.lag = nullptr;
     services_close(&d->control);
     serve_close(d->serve, serve_closed, d);
 }

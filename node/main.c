@@ -220,23 +220,23 @@ static int become_node_user(const struct config *config, struct errmsg *em)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"config", required_argument, NULL, 'c'},
-                                            {"check-config", no_argument, NULL, 'k'},
-                                            {"force-new-cluster", no_argument, NULL, 'f'},
-                                            {"data-dir", required_argument, NULL, 'd'},
-                                            {"yes", no_argument, NULL, 'y'},
-                                            {"inspect", required_argument, NULL, 'i'},
-                                            {"seed", no_argument, NULL, 's'},
-                                            {"version", no_argument, NULL, 'V'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"config", required_argument, nullptr, 'c'},
+                                            {"check-config", no_argument, nullptr, 'k'},
+                                            {"force-new-cluster", no_argument, nullptr, 'f'},
+                                            {"data-dir", required_argument, nullptr, 'd'},
+                                            {"yes", no_argument, nullptr, 'y'},
+                                            {"inspect", required_argument, nullptr, 'i'},
+                                            {"seed", no_argument, nullptr, 's'},
+                                            {"version", no_argument, nullptr, 'V'},
+                                            {"help", no_argument, nullptr, 'h'},
+                                            {nullptr, 0, nullptr, 0}};
     static struct program p;
     struct errmsg em;
-    const char *data_dir = NULL;
+    const char *data_dir = nullptr;
     bool check_only = false, force = false, yes = false;
     int option;
     p.config_path = HOLDFAST_CONFIG_FILE;
-    while ((option = getopt_long(argc, argv, "V", options, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "V", options, nullptr)) != -1) {
         switch (option) {
         case 'c': p.config_path = optarg; break;
         case 'k': check_only = true; break;
@@ -256,7 +256,7 @@ int main(int argc, char **argv)
         print_usage(stderr);
         return EXIT_BAD_START;
     }
-    if (force != (data_dir != NULL) || (yes && !force)) {
+    if (force != (data_dir != nullptr) || (yes && !force)) {
         fprintf(stderr, MSG_FORCE_NEW_CLUSTER_USAGE);
         return EXIT_BAD_START;
     }

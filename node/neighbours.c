@@ -38,7 +38,7 @@ static bool is_neighbour(const char *name, const struct stat *own)
     LOCAL_STR(path) = mem_printf("%s/%s", neighbours.dir, name);
     config_defaults(&config);
     return fnmatch("*.conf", name, FNM_PERIOD) == 0 && !stat(path, &theirs) &&
-           S_ISREG(theirs.st_mode) && !config_read(path, &config, NULL) &&
+           S_ISREG(theirs.st_mode) && !config_read(path, &config, nullptr) &&
            !stat(config.data_dir, &theirs) &&
            (!own || (theirs.st_dev == own->st_dev && theirs.st_ino != own->st_ino));
 }
@@ -66,7 +66,7 @@ static void end_counting(void)
 {
     if (neighbours.thread) {
         env_join(neighbours.thread);
-        neighbours.thread = NULL;
+        neighbours.thread = nullptr;
         neighbours.control->disk_neighbours = neighbours.found;
     }
 }
@@ -109,7 +109,7 @@ unsigned neighbours_default_workers(const char *config_path)
 {
     cpu_set_t cores;
     set_directory(config_path);
-    size_t nodes = count_nodes(NULL);
+    size_t nodes = count_nodes(nullptr);
     return config_default_workers(
         sched_getaffinity(0, sizeof cores, &cores) ? 0 : (unsigned)CPU_COUNT(&cores),
         nodes ? (unsigned)nodes : 1);

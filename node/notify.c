@@ -46,8 +46,8 @@ static void notify_timer_fired(struct env_timer *timer)
 static uint64_t read_watchdog(void)
 {
     const char *us = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");
-    bool ours = !pid || strtol(pid, NULL, 10) == (long)getpid();
-    return us && ours ? strtoull(us, NULL, 10) * 1000 : 0;
+    bool ours = !pid || strtol(pid, nullptr, 10) == (long)getpid();
+    return us && ours ? strtoull(us, nullptr, 10) * 1000 : 0;
 }
 
 void notify_begin(struct env *loop, struct daemon *daemon)
@@ -79,7 +79,7 @@ void notify_reloaded(void)
 void notify_stopping(void)
 {
     if (notify.daemon) {
-        notify.daemon = NULL;
+        notify.daemon = nullptr;
         env_timer_close(&notify.timer);
     }
     service_notify("STOPPING=1");

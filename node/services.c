@@ -52,7 +52,7 @@ int services_serve(struct control *control, struct store *store, struct view *vi
                                     .answer = sql_finish_on_worker,
                                     .prepare = sql_prepare,
                                     .submit = control_submit,
-                                    .judge = control->errant ? errant_replica : NULL,
+                                    .judge = control->errant ? errant_replica : nullptr,
                                     .judged_left = errant_left,
                                     .assignment = assignments_request,
                                     .feed = services_take_feed,
@@ -92,7 +92,7 @@ void services_stop(struct control *control)
 void services_close(struct control *control)
 {
     problems_free(control->problems);
-    control->problems = NULL;
+    control->problems = nullptr;
     roster_close(control->roster);
     assignments_close(control->assignments);
     control->closing = true;

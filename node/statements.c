@@ -509,7 +509,7 @@ bool sql_prepare(struct sql_session *session, const char *text, size_t n, struct
  * contain the word. */
 static void sql_help(struct sql_call *call)
 {
-    const char *word = NULL;
+    const char *word = nullptr;
     if (sql_peek(call)->kind == TOKEN_WORD || sql_peek(call)->kind == TOKEN_STRING) {
         word = sql_take(call)->text;
     }

@@ -69,7 +69,8 @@ static void start_program(const struct env_addr *listen)
         argv[n++] = config->alarm_command;
     }
     int rv = child_find_program("holdfast-watch", program, sizeof program)
-                 ? posix_spawn(&watcher.pid, program, NULL, NULL, (char **)(uintptr_t)argv, environ)
+                 ? posix_spawn(&watcher.pid, program, nullptr, nullptr, (char **)(uintptr_t)argv,
+                               environ)
                  : ENOENT;
     if (rv) {
         watcher.pid = 0;
@@ -167,7 +168,7 @@ void watcher_stopping(void)
 {
     if (watcher.loop) {
         env_timer_close(&watcher.timer);
-        watcher.loop = NULL;
+        watcher.loop = nullptr;
     }
     send_signal(SIGUSR1);
 }

@@ -33,7 +33,7 @@ static void cluster_pump(void *owner);
 static void cluster_run_pump(struct env_msg *msg)
 {
     struct cluster *c = CONTAINER_OF(msg, struct cluster, pump_msg);
-    msg->run = NULL;
+    msg->run = nullptr;
     cluster_pump(c);
 }
 
@@ -215,7 +215,7 @@ static void cluster_ensure_identity(struct cluster *c)
     snprintf(number, sizeof number, "%u", server_id);
     struct record uuid = {.kind = RECORD_IDENTITY};
     snprintf(uuid.identity.uuid, sizeof uuid.identity.uuid, "%.36s", c->formation.cluster);
-    cluster_propose_record(c, &uuid, NULL, NULL);
+    cluster_propose_record(c, &uuid, nullptr, nullptr);
     LOCAL_BUF(entry, ENTRY_MAX);
     entry_put_setting(&entry, "cluster_server_id", number);
     cluster_propose(c, &entry, cluster_on_identity_stored, c);
@@ -248,7 +248,7 @@ static void cluster_give_to_store(struct cluster *c, uint64_t index,
         struct store_txns txns = {.list = effect->events.txns, .next = entry_txn_next};
         uint8_t *unpacked = effect->events.unpacked;
         store_write(c->store, index, effect->events.offset, effect->events.bytes, effect->events.n,
-                    c->state->boundary, &txns, unpacked ? mem_free : NULL, unpacked);
+                    c->state->boundary, &txns, unpacked ? mem_free : nullptr, unpacked);
     }
 }
 
@@ -257,7 +257,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     struct cluster *c = fsm->data;
     struct state_effect effect;
     uint64_t index = core_applied(c->core) + 1;
-    *result = NULL;
+    *result = nullptr;
     LOCAL_BUF(plain, ENTRY_MAX);
     cluster_take_plain_entry(c, buf, &plain);
     int rv = plain.len ? state_apply(c->state, index, plain.data, plain.len, &effect)
@@ -273,7 +273,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
                                           : buf->len;
     if (plain.len && effect.events.n) { /* the events stay in that block until they are written */
         effect.events.unpacked = plain.data;
-        plain.data = NULL;
+        plain.data = nullptr;
     }
     if (c->closing) { /* storage has ended; the entry is applied again at the next start */
         entry_events_free(&effect.events);
@@ -542,7 +542,7 @@ static void cluster_on_store_closed(void *arg)
 {
     struct cluster *c = arg;
     fetch_close(c->fetch); /* not earlier: storage may have been installing the fetched files */
-    c->fetch = NULL;
+    c->fetch = nullptr;
     cluster_scrub_close(c);
     cluster_refetch_close(c);
     cluster_ask_close(c);
@@ -566,7 +566,7 @@ void cluster_close(struct cluster *c, void (*closed)(void *arg), void *arg)
     core_snapshot_after(c->core, UINT_MAX);
     cluster_remember_logs(c);
     env_timer_close(&c->tell);
-    rio_set_store(c->rio, NULL);
+    rio_set_store(c->rio, nullptr);
     store_close(c->store, cluster_on_store_closed, c);
 }
 

@@ -94,7 +94,7 @@ static void cluster_ask_look(struct env_timer *timer)
         }
         int status = question_status(c, q);
         if (status) {
-            question_finish(c, q, status, NULL);
+            question_finish(c, q, status, nullptr);
         }
     }
     if (c->questions->open) {
@@ -123,7 +123,7 @@ void cluster_answer(struct cluster *c, uint64_t to, uint64_t ticket, const struc
     LOCAL_BUF(b, FRAME_MAX);
     message_begin(&b, MESSAGE_ANSWER);
     buf_u64(&b, ticket);
-    buf_u8(&b, body != NULL);
+    buf_u8(&b, body != nullptr);
     if (body && !body->err && body->len <= ASK_MAX) {
         /* Otherwise (the answer could not be built, or is too long) an empty answer is sent. The
          * asker cannot read that, and reports it as an error. */
@@ -164,7 +164,7 @@ void cluster_take_question(struct cluster *c, uint64_t from, bool for_leader, st
     if ((c->leading || !for_leader) && c->handler->asked) {
         c->handler->asked(c->owner, from, ticket, body);
     } else {
-        cluster_answer(c, from, ticket, NULL);
+        cluster_answer(c, from, ticket, nullptr);
     }
 }
 
@@ -177,7 +177,7 @@ void cluster_ask_open(struct cluster *c)
 void cluster_ask_close(struct cluster *c)
 {
     while (c->questions->open) {
-        question_finish(c, c->questions->open, E_CANCELED, NULL);
+        question_finish(c, c->questions->open, E_CANCELED, nullptr);
     }
     env_timer_close(&c->questions->timer);
 }

@@ -50,7 +50,7 @@ const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t i
 {
     const struct cluster_member_info *r = cluster_report_of(c, id);
     return r && peers_up(c->peers, id) && env_now(c->loop) - r->at < FRESH_S * ENV_S ? &r->speed
-                                                                                     : NULL;
+                                                                                     : nullptr;
 }
 
 /* Puts a value into a sorted list that has n values so far. */

@@ -111,7 +111,7 @@ static const struct fetch_handler fetch_handler = {.send = cluster_fetch_send,
 static void cluster_fetch_on_restored(struct env_msg *msg)
 {
     struct cluster *c = CONTAINER_OF(msg, struct installing, restored)->cluster;
-    msg->run = NULL;
+    msg->run = nullptr;
     if (c->closing) {
         return;
     }

@@ -44,7 +44,7 @@ bool cluster_member_at(const struct cluster *c, size_t i, struct formation_membe
 
 const struct raft_server *cluster_server(const struct cluster *c, uint64_t id)
 {
-    return c->started ? configuration_find(core_members(c->core), id) : NULL;
+    return c->started ? configuration_find(core_members(c->core), id) : nullptr;
 }
 
 uint64_t cluster_server_incarnation(const struct raft_server *server)

@@ -38,7 +38,7 @@ static struct offered_manifest *offers_find_manifest(const struct cluster *c, ui
             return &c->offers->manifests[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct member_offer *offers_find_member(const struct cluster *c, uint64_t id)
@@ -48,7 +48,7 @@ static struct member_offer *offers_find_member(const struct cluster *c, uint64_t
             return &c->offers->members[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void offers_keep_manifest(struct cluster *c, const struct raft_install_snapshot *offer)
@@ -91,7 +91,7 @@ const struct buf *cluster_offers_manifest(void *owner, uint64_t index)
         return &kept->data;
     }
     const struct snapshot *own = rio_snapshot(c->rio);
-    return own && own->index == index ? &own->data : NULL;
+    return own && own->index == index ? &own->data : nullptr;
 }
 
 /* libraft waits up to OFFER_MS for the snapshot that it has offered last, even if the member has

@@ -66,7 +66,7 @@ static void proposal_finish(struct proposal *p, int status)
     if (p->done) {
         p->done(p->arg, status);
     }
-    p->waiting = NULL;
+    p->waiting = nullptr;
     if (!p->is_packing) {
         proposal_free(p);
     }
@@ -107,7 +107,7 @@ static void proposal_begin_packing(struct cluster *c, struct proposal *p)
 
 static void proposal_put(struct proposal_queue *q, struct proposal *p)
 {
-    p->next = NULL;
+    p->next = nullptr;
     *(q->first ? q->tail : &q->first) = p;
     q->tail = &p->next;
 }
@@ -122,7 +122,7 @@ static struct proposal *proposal_take(struct proposal_queue *q)
 static void proposals_fail(struct proposal_queue *q, int status)
 {
     struct proposal *p = q->first;
-    q->first = NULL;
+    q->first = nullptr;
     while (p) {
         struct proposal *next = p->next;
         proposal_finish(p, status);
@@ -198,11 +198,11 @@ static void proposal_begin(struct cluster *c, struct proposal *p)
     p->index = core_last(c->core);
     proposal_put(&c->proposals->flying, p);
     c->proposals->n_flying++;
-    p->entry.data = NULL;
+    p->entry.data = nullptr;
     buf_free(&p->entry);
     if (MUTATED(ACK_AT_PROPOSAL) && c->leading && p->done) {
         p->done(p->arg, 0);
-        p->done = NULL;
+        p->done = nullptr;
     }
 }
 
@@ -223,7 +223,7 @@ void cluster_propose_noop(struct cluster *c)
  * the first of them may show that a link is slow. */
 static void proposals_pack_next(struct cluster *c)
 {
-    struct proposal *p = c->leading && !c->closing ? c->proposals->queued.first : NULL;
+    struct proposal *p = c->leading && !c->closing ? c->proposals->queued.first : nullptr;
     for (unsigned i = 0; p && i < FLYING_MAX; i++, p = p->next) {
         if (!p->was_given_to_packer && cluster_pack_pays(c, p->entry.len)) {
             proposal_begin_packing(c, p);
@@ -289,7 +289,7 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
 /* clang-format off */
 #define GETTER(type, name, value) type name(const struct cluster *c) { return value; }
 GETTER(struct cluster_times, cluster_times, c->proposals->times)
-GETTER(bool, cluster_proposals_queued, c->proposals->queued.first != NULL)
-GETTER(bool, cluster_proposals_in_flight, c->proposals->flying.first != NULL)
+GETTER(bool, cluster_proposals_queued, c->proposals->queued.first != nullptr)
+GETTER(bool, cluster_proposals_in_flight, c->proposals->flying.first != nullptr)
 #undef GETTER
 /* clang-format on */

@@ -66,7 +66,7 @@ static const struct cluster_member_info *cluster_last_report(const struct cluste
             return &c->reports->last[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* clang-format off */
@@ -213,7 +213,7 @@ static void cluster_expect_files(struct cluster *c, const struct cluster_member_
  * older member does not send it. */
 void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
 {
-    struct cluster_member_info *place = NULL, r = {.id = id};
+    struct cluster_member_info *place = nullptr, r = {.id = id};
     struct formation_member known;
     uint64_t before = 0;
     fields_get(body, &r, FIELDS(report_fields));
@@ -250,12 +250,12 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
 const struct cluster_member_info *cluster_report_of(const struct cluster *c, uint64_t id)
 {
     const struct cluster_member_info *r = cluster_last_report(c, id);
-    return r && r->incarnation == cluster_incarnation(c, id) ? r : NULL;
+    return r && r->incarnation == cluster_incarnation(c, id) ? r : nullptr;
 }
 
 uint64_t cluster_reported_leader(const struct cluster *c)
 {
-    const struct cluster_member_info *best = NULL;
+    const struct cluster_member_info *best = nullptr;
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && !cluster_self_votes(c); i++) {
         const struct cluster_member_info *r = &c->reports->last[i];
         if (r->id && r->leader_id == r->id && env_now(c->loop) - r->at < FRESH_S * ENV_S &&
@@ -268,7 +268,8 @@ uint64_t cluster_reported_leader(const struct cluster *c)
 
 bool cluster_has_caught_up(const struct cluster *c)
 {
-    const struct cluster_member_info *leader = c->led_by ? cluster_report_of(c, c->led_by) : NULL;
+    const struct cluster_member_info *leader = c->led_by ? cluster_report_of(c, c->led_by)
+                                                         : nullptr;
     uint64_t term = core_term(c->core);
     return c->leading ||
            (leader && leader->term == term && leader->leader_id == leader->id &&
@@ -356,7 +357,7 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     if (!self) {
         snprintf(info->trouble, sizeof info->trouble, "%s", peers_trouble(c->peers, m->id));
     } else if (!info->address[0]) {
-        cluster_address_own(c, NULL, info->address, sizeof info->address);
+        cluster_address_own(c, nullptr, info->address, sizeof info->address);
     }
 }
 

@@ -144,7 +144,7 @@ void cluster_snapshot_renew(struct cluster *c)
         LOCAL_BUF(b, ENTRY_MAX);
         s->renewed_at = now;
         (is_overdue ? entry_noop : entry_quiet_noop)(&b);
-        cluster_propose(c, &b, NULL, NULL);
+        cluster_propose(c, &b, nullptr, nullptr);
     }
 }
 

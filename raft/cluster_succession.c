@@ -173,7 +173,7 @@ static struct successor successor_best(const struct cluster *c, successor_filter
 
 uint64_t cluster_best_successor(const struct cluster *c)
 {
-    return successor_best(c, NULL, NULL).id;
+    return successor_best(c, nullptr, nullptr).id;
 }
 
 static void succession_on_polled(void *arg)
@@ -219,7 +219,7 @@ static bool leave_if_disk_hangs(struct cluster *c)
     uint64_t now = env_now(c->loop);
     size_t ahead = 0;
     for (unsigned at = 0; successor_next(c, &at, &s);) {
-        ahead += has_overtaken(c, &s, NULL);
+        ahead += has_overtaken(c, &s, nullptr);
     }
     if (ahead <= cluster_voters(c) / 2) {
         n->overtaken_since = 0;
@@ -227,7 +227,7 @@ static bool leave_if_disk_hangs(struct cluster *c)
         n->overtaken_since = now;
         n->overtaken_at_index = core_stored(c->core);
     }
-    struct successor best = successor_best(c, has_overtaken, NULL);
+    struct successor best = successor_best(c, has_overtaken, nullptr);
     if (!n->overtaken_since || now - n->overtaken_since < hung_limit(c, &best)) {
         return false;
     }
@@ -304,7 +304,7 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
                                                         const struct cluster_member_info *infos,
                                                         size_t n)
 {
-    const struct cluster_member_info *leader = NULL, *best = NULL;
+    const struct cluster_member_info *leader = nullptr, *best = nullptr;
     for (size_t i = 0; i < n; i++) {
         leader = infos[i].leader ? &infos[i] : leader;
     }

@@ -76,7 +76,7 @@ static struct run *flow_find(const struct cluster *c, uint64_t id)
             return c->flow->runs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Records that the member has just been sent everything that was held back. */
@@ -303,6 +303,6 @@ void flow_close(struct cluster *c)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
         run_free(c->flow->runs[i]);
-        c->flow->runs[i] = NULL;
+        c->flow->runs[i] = nullptr;
     }
 }

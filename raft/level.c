@@ -17,8 +17,8 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
 {
     const struct snapshot *s = rio_snapshot(rio);
     const struct wal_found *found = rio_found(rio);
-    struct state *state = NULL;
-    struct cur c = s ? cur_of(s->data.data, s->data.len) : cur_of(NULL, 0);
+    struct state *state = nullptr;
+    struct cur c = s ? cur_of(s->data.data, s->data.len) : cur_of(nullptr, 0);
     int rv = s ? state_decode(&c, &state) : 0;
     uint32_t level = state ? state->members.level : 0;
     state_free(state);

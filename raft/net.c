@@ -98,7 +98,7 @@ static bool net_add_guest(struct cluster *c, const struct message_hello *h)
 {
     struct formation_member *m = net_find_member(c, h->from);
     struct env_addr addr;
-    if (!h->address[0] || env_addr_parse(h->address, 0, &addr, NULL) ||
+    if (!h->address[0] || env_addr_parse(h->address, 0, &addr, nullptr) ||
         (!m && c->net->n == FORMATION_MEMBERS_MAX)) {
         return false;
     }
@@ -591,7 +591,7 @@ void net_close(struct cluster *c, void (*closed)(void *cluster))
     env_timer_close(&c->net->form);
     env_timer_close(&c->net->report);
     peers_close(c->peers, closed, c);
-    c->peers = NULL;
+    c->peers = nullptr;
 }
 
 /* The other nodes believe that this one is still forming the cluster: tell them that it is done. */

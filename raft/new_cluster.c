@@ -25,7 +25,7 @@ enum { PATH_BYTES = 4096, RECORDS = 3 };
 static void recover_free_log(struct recover *r)
 {
     state_free(r->state);
-    r->state = NULL;
+    r->state = nullptr;
     raft_configuration_close(&r->configuration);
 }
 
@@ -57,7 +57,7 @@ static int recover_read_log(struct recover *r, struct errmsg *em)
 {
     const struct snapshot *s = rio_snapshot(r->rio);
     const struct wal_found *found = rio_found(r->rio);
-    r->state = s ? NULL : state_new();
+    r->state = s ? nullptr : state_new();
     raft_configuration_init(&r->configuration);
     int rv = 0;
     if (s) {
@@ -142,7 +142,7 @@ int recover_open(struct env *loop, const char *data_dir, uint64_t id, uint64_t i
         return rv;
     }
     rv = rio_remember(r->rio, em);
-    rv = rv ? rv : formation_open(loop, dir, id, incarnation, NULL, 0, &r->formation, em);
+    rv = rv ? rv : formation_open(loop, dir, id, incarnation, nullptr, 0, &r->formation, em);
     rv = rv == E_INVALID ? E_CORRUPT : rv;
     rv = rv ? rv : level_check(r->rio, data_dir, FEATURE_LEVEL, em);
     if (!rv && rio_damage(r->rio)) {

@@ -29,7 +29,7 @@ static uint64_t cut_number(char *text)
         return UINT64_MAX;
     }
     *dot = '\0';
-    return strtoull(dot + 1, NULL, 10);
+    return strtoull(dot + 1, nullptr, 10);
 }
 
 bool cache_request_read(const char *file_name, struct cache_request *r)

@@ -141,7 +141,7 @@ static int ask_for_block(struct cache_file *f, const char *path, uint32_t block,
     poll_soon(f->sub);
     LOCAL_STR(error_path) = mem_printf("%s" CACHE_ERROR_SUFFIX, path);
     LOCAL_BUF(error, 2 * ERRMSG_MAX);
-    if (!env_read_file(f->sub->env, error_path, &error, NULL)) {
+    if (!env_read_file(f->sub->env, error_path, &error, nullptr)) {
         return err_set(em, ITERATOR_UNAVAILABLE, "cannot read %" PRIu64 "/%s from the archive: %s",
                        f->file->era, f->file->name, buf_cstr(&error));
     }
@@ -159,14 +159,14 @@ static bool has_right_sum(struct env_file *file, uint64_t *n)
     uint8_t *part = mem_array(CHECK_PART, 1);
     uint32_t sum = 0;
     size_t got = 0;
-    bool ok = !env_size(file, n, NULL) && *n >= CACHE_SUM_SIZE;
+    bool ok = !env_size(file, n, nullptr) && *n >= CACHE_SUM_SIZE;
     *n -= CACHE_SUM_SIZE;
     for (uint64_t at = 0; ok && at < *n; at += got) {
         size_t want = *n - at < CHECK_PART ? (size_t)(*n - at) : CHECK_PART;
-        ok = !env_pread(file, part, want, at, &got, NULL) && got == want;
+        ok = !env_pread(file, part, want, at, &got, nullptr) && got == want;
         sum = ok ? crc32c_of(sum, part, got) : 0;
     }
-    ok = ok && !env_pread(file, part, CACHE_SUM_SIZE, *n, &got, NULL) && got == CACHE_SUM_SIZE &&
+    ok = ok && !env_pread(file, part, CACHE_SUM_SIZE, *n, &got, nullptr) && got == CACHE_SUM_SIZE &&
          le_u32(part) == sum;
     mem_free(part);
     return ok;
@@ -189,8 +189,8 @@ static int open_block(struct cache_file *f, uint32_t block, enum cache_use use,
     }
     env_log(env, ENV_WARN, "removing a damaged file from the cache file=%s", path);
     env_close(*file);
-    *file = NULL;
-    (void)env_unlink(env, path, NULL);
+    *file = nullptr;
+    (void)env_unlink(env, path, nullptr);
     return ask_for_block(f, path, block, use, em);
 }
 
@@ -249,7 +249,7 @@ int cache_file_read_index(struct env_file *handle, struct buf *index, struct err
     if (rv) {
         return rv;
     }
-    uint8_t *to = n <= index->max ? buf_reserve(index, (size_t)n) : NULL;
+    uint8_t *to = n <= index->max ? buf_reserve(index, (size_t)n) : nullptr;
     rv = to ? env_pread(file, to, (size_t)n, 0, &got, em)
             : err_set(em, E_TOOBIG, "the index of %s is too large", f->file->name);
     index->len += rv ? 0 : got;

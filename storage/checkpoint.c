@@ -155,7 +155,7 @@ int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *
 {
     LOCAL_STR(path) = mem_printf("%s/checkpoint", binlog_dir);
     *cp = (struct checkpoint){};
-    *files = *later = NULL;
+    *files = *later = nullptr;
     *torn = false;
     LOCAL_BUF(data, LIST_MAX);
     int rv = env_read_file(env, path, &data, em);
@@ -179,7 +179,7 @@ int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *
     if (rv) {
         filelist_unref(*files);
         filelist_unref(*later);
-        *files = *later = NULL;
+        *files = *later = nullptr;
     }
     return rv;
 }

@@ -38,7 +38,7 @@ const char *store_split_name(const char *name, uint64_t *era)
     if (digits == 0 || digits > ERA_DIGITS_MAX || name[0] == '0' || !splits) {
         return name;
     }
-    *era = strtoull(name, NULL, 10);
+    *era = strtoull(name, nullptr, 10);
     return name + digits + 1;
 }
 

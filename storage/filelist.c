@@ -262,7 +262,7 @@ static bool split_file_name(const char *name, size_t *base, uint64_t *number)
         return false;
     }
     *base = (size_t)(dot + 1 - name);
-    *number = strtoull(dot + 1, NULL, 10);
+    *number = strtoull(dot + 1, nullptr, 10);
     return true;
 }
 
@@ -483,14 +483,14 @@ static int decode_state(const struct filelist *list, size_t at, const struct buf
     uint8_t flavour = cur_u8(&c);
     if (flavour == FLAVOUR_MYSQL || flavour == FLAVOUR_MARIADB) {
         *set = gtid_set_new((enum flavour)flavour);
-        if (!gtid_set_decode(*set, &c, NULL) && cur_done(&c)) {
+        if (!gtid_set_decode(*set, &c, nullptr) && cur_done(&c)) {
             return 0;
         }
     }
     struct filelist_file file;
     filelist_get(list, at, &file);
     gtid_set_free(*set);
-    *set = NULL;
+    *set = nullptr;
     return err_set(em, E_CORRUPT, "invalid GTID state before file %s in the list of files",
                    file.name);
 }
@@ -515,7 +515,7 @@ void filelist_states_begin(struct filelist_states *s, const struct filelist *lis
 int filelist_states_next(struct filelist_states *s, struct gtid_set **before, struct errmsg *em)
 {
     size_t at = s->place.next;
-    *before = NULL;
+    *before = nullptr;
     if (at == s->place.list->n) {
         return 0;
     }
@@ -538,9 +538,9 @@ static int is_state_admitted(const struct filelist *list, size_t at,
                              bool (*admits)(void *arg, const struct gtid_set *before), void *arg,
                              struct errmsg *em)
 {
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     int rv = filelist_before(list, at, &before, em);
-    return rv ? rv : admits(arg, before && !gtid_set_is_empty(before) ? before : NULL);
+    return rv ? rv : admits(arg, before && !gtid_set_is_empty(before) ? before : nullptr);
 }
 
 int filelist_search(const struct filelist *list, size_t n,
@@ -665,7 +665,7 @@ struct filelist *filelist_add(const struct filelist *old, uint64_t size, uint32_
                          .era = era,
                          .name = name,
                          .set = &set};
-    const struct part *last = old->n ? old->parts[old->n_parts - 1] : NULL;
+    const struct part *last = old->n ? old->parts[old->n_parts - 1] : nullptr;
     bool counts = true;
     if (before) {
         buf_u8(&set, (uint8_t)gtid_set_flavour(before));
@@ -679,10 +679,10 @@ struct filelist *filelist_add(const struct filelist *old, uint64_t size, uint32_
     uint32_t sum = crc32c_of(old->sum, record.data, record.len);
     buf_u32(&record, sum);
     struct filelist *list = filelist_share_parts(old, change);
-    filelist_push_part(list, change
-                                 ? part_new(last->first, last->n + 1, era, last->counts && counts,
-                                            last->bytes, last->n_bytes, &record)
-                                 : part_new(old->n, 1, era, true, record.data, record.len, NULL));
+    filelist_push_part(list,
+                       change ? part_new(last->first, last->n + 1, era, last->counts && counts,
+                                         last->bytes, last->n_bytes, &record)
+                              : part_new(old->n, 1, era, true, record.data, record.len, nullptr));
     list->sum = sum;
     return list;
 }
@@ -723,7 +723,7 @@ int filelist_purge(const struct filelist *old, size_t at, struct filelist_kept k
     LOCAL_BUF(set, SET_MAX);
     LOCAL_BUF(key, SET_MAX);
     LOCAL_BUF(out, SET_MAX);
-    *out_list = NULL;
+    *out_list = nullptr;
     filelist_get(old, first, &file);
     int rv = read_sets(&place, first + 1, &set);
     put_key(&(struct addition){.era = file.era, .name = file.name, .set = &set}, file.follows_era,
@@ -769,9 +769,9 @@ static void loading_end_part(struct loading *l, const uint8_t *end)
 {
     if (l->begun) {
         filelist_push_part(l->list, part_new(l->list->n, l->n, l->era, l->counts, l->begun,
-                                             (size_t)(end - l->begun), NULL));
+                                             (size_t)(end - l->begun), nullptr));
     }
-    l->begun = NULL;
+    l->begun = nullptr;
     l->n = 0;
 }
 
@@ -825,6 +825,6 @@ int filelist_load(const void *data, size_t n, bool torn, struct filelist **out, 
     if (rv) {
         filelist_unref(l.list);
     }
-    *out = rv ? NULL : l.list;
+    *out = rv ? nullptr : l.list;
     return rv;
 }

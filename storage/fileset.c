@@ -25,7 +25,7 @@ struct fileset_file *fileset_file_new(const char *binlog_dir, uint64_t era, cons
 {
     return MEM_NEW(struct fileset_file, .refs = 1, .era = era, .name = mem_str(name),
                    .path = dirs_file(binlog_dir, era, name),
-                   .state_before = state_before ? gtid_set_copy(state_before) : NULL);
+                   .state_before = state_before ? gtid_set_copy(state_before) : nullptr);
 }
 
 void fileset_file_unref(struct fileset_file *file)
@@ -72,7 +72,7 @@ void fileset_unref(struct fileset *fileset)
 void fileset_entry_drop(struct fileset_entry *entry)
 {
     fileset_file_unref(entry->file);
-    *entry = (struct fileset_entry){.file = NULL};
+    *entry = (struct fileset_entry){.file = nullptr};
 }
 
 static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
@@ -80,14 +80,14 @@ static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
 {
     struct filelist_file packed;
     struct gtid_set *before;
-    *entry = (struct fileset_entry){.file = NULL};
+    *entry = (struct fileset_entry){.file = nullptr};
     int rv = filelist_before(fileset->files, at, &before, em);
     if (rv) {
         return err_wrap(em, rv, "%s", fileset->binlog_dir);
     }
     filelist_get(fileset->files, at, &packed);
     struct fileset_file *file = fileset_file_new(fileset->binlog_dir, packed.era, packed.name,
-                                                 NULL);
+                                                 nullptr);
     file->state_before = before;
     file->ordinal = fileset->first + at;
     file->follows_era = packed.follows_era;
@@ -103,7 +103,7 @@ static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
 int fileset_load(const char *binlog_dir, const struct fileset *old, const struct filelist *files,
                  struct fileset **out, struct errmsg *em)
 {
-    const struct fileset_entry *newest = old ? fileset_newest(old) : NULL;
+    const struct fileset_entry *newest = old ? fileset_newest(old) : nullptr;
     uint64_t first = old ? old->first : 1;
     size_t at;
     if (newest && filelist_find(files, newest->file->era, newest->file->name, &at) &&
@@ -123,7 +123,7 @@ int fileset_load(const char *binlog_dir, const struct fileset *old, const struct
     if (rv) {
         fileset_unref(fileset);
     }
-    *out = rv ? NULL : fileset;
+    *out = rv ? nullptr : fileset;
     return rv;
 }
 
@@ -149,7 +149,7 @@ int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kep
                   struct fileset **out, struct errmsg *em)
 {
     struct filelist *files;
-    *out = NULL;
+    *out = nullptr;
     int rv = filelist_purge(old->files, at, kept, &files, em);
     if (rv) {
         return rv;
@@ -173,13 +173,13 @@ struct fileset *fileset_after_reset(const struct fileset *old)
 
 const struct fileset_entry *fileset_newest(const struct fileset *fileset)
 {
-    return fileset->n > 0 ? &fileset->newest[1] : NULL;
+    return fileset->n > 0 ? &fileset->newest[1] : nullptr;
 }
 
 int fileset_at(const struct fileset *fileset, size_t at, struct fileset_entry *entry,
                struct errmsg *em)
 {
-    *entry = (struct fileset_entry){.file = NULL};
+    *entry = (struct fileset_entry){.file = nullptr};
     if (at >= fileset->n) {
         return err_set(em, E_NOTFOUND, "there are only %zu binlog files", fileset->n);
     }
@@ -227,7 +227,7 @@ int fileset_find(const struct fileset *fileset, uint64_t era, const char *name,
                  struct fileset_entry *entry, struct errmsg *em)
 {
     size_t at;
-    *entry = (struct fileset_entry){.file = NULL};
+    *entry = (struct fileset_entry){.file = nullptr};
     if (!filelist_find(fileset->files, era, name, &at)) {
         return err_set(em, E_NOTFOUND, "unknown binlog file '%s'", name);
     }
@@ -239,7 +239,7 @@ int fileset_first_of_era(const struct fileset *fileset, uint64_t era, struct fil
 {
     size_t at = era || !fileset->n ? 0 : filelist_newest_era(fileset->files);
     if (era && !filelist_find_era(fileset->files, era, &at)) {
-        *entry = (struct fileset_entry){.file = NULL};
+        *entry = (struct fileset_entry){.file = nullptr};
         return err_set(em, E_NOTFOUND, "unknown era %llu", (unsigned long long)era);
     }
     /* a gap is like a purge: the era is left from there on */
@@ -307,7 +307,7 @@ static void fileset_remove_sub(struct env_msg *msg)
 
 static void sub_take_mail(struct store_sub *sub)
 {
-    struct fileset *fileset = atomic_exchange(&sub->mail, NULL);
+    struct fileset *fileset = atomic_exchange(&sub->mail, nullptr);
     if (fileset) {
         fileset_unref(sub->fileset);
         sub->fileset = fileset;
@@ -328,10 +328,10 @@ static void sub_woken(struct env_msg *msg)
 static void sub_left(struct env_msg *msg)
 {
     struct store_sub *sub = CONTAINER_OF(msg, struct store_sub, left_msg);
-    fileset_unref(atomic_exchange(&sub->mail, NULL));
+    fileset_unref(atomic_exchange(&sub->mail, nullptr));
     fileset_unref(sub->fileset);
-    sub->fileset = NULL;
-    sub->store = NULL;
+    sub->fileset = nullptr;
+    sub->store = nullptr;
     sub->left(sub);
 }
 
@@ -366,7 +366,7 @@ void store_sub_forget_parts(struct store_sub *sub)
 {
     for (size_t i = 0; i < SUB_PARTS; i++) {
         part_free(sub->parts[i]);
-        sub->parts[i] = NULL;
+        sub->parts[i] = nullptr;
     }
 }
 
@@ -391,7 +391,7 @@ static const struct fileset_entry *fileset_newest_by_ordinal(const struct filese
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool store_sub_visible_end(struct store_sub *sub, const struct fileset_entry **entry,
@@ -407,7 +407,7 @@ bool store_sub_visible_end(struct store_sub *sub, const struct fileset_entry **e
         *entry = fileset_newest_by_ordinal(sub->fileset, watermark_ordinal(watermark));
         *offset = watermark_offset(watermark);
         if (*entry || !sub->fileset || watermark == 0) {
-            return *entry != NULL;
+            return *entry != nullptr;
         }
         /* The watermark's file is in the file set, or was purged in between. */
         CHECK(watermark_ordinal(watermark) < sub->fileset->first + sub->fileset->n);

@@ -220,10 +220,10 @@ void index_find_position(const void *data, size_t n, uint64_t era, const char *n
     struct index_walk w;
     struct index_record record;
     *place = (struct index_place){};
-    if (index_walk_begin(&w, data, n, era, name, NULL)) {
+    if (index_walk_begin(&w, data, n, era, name, nullptr)) {
         return;
     }
-    while (index_walk_next(&w, &record, NULL) == 1 && w.place <= limit) {
+    while (index_walk_next(&w, &record, nullptr) == 1 && w.place <= limit) {
         if (record.kind == INDEX_ENTRY) {
             *place = (struct index_place){.offset = w.place, .tail = record.tail};
         }
@@ -243,7 +243,7 @@ struct search {
  * s->state (MariaDB only). */
 static bool search_accepts(struct search *s, const struct index_record *record)
 {
-    if (record->vague || index_record_set(record, s->set, NULL)) {
+    if (record->vague || index_record_set(record, s->set, nullptr)) {
         return false;
     }
     if (s->flavour != FLAVOUR_MARIADB) {
@@ -267,7 +267,7 @@ static void search_skip_groups(struct search *s, struct index_walk *w, uint64_t 
     struct index_walk ahead = *w;
     struct index_record record;
     struct index_place last = *place;
-    while (index_walk_next(&ahead, &record, NULL) == 1 && ahead.place <= limit) {
+    while (index_walk_next(&ahead, &record, nullptr) == 1 && ahead.place <= limit) {
         if (record.kind == INDEX_ENTRY) {
             last = (struct index_place){.offset = ahead.place, .tail = record.tail};
         } else if (record.kind == INDEX_GROUP_SUM) {
@@ -287,15 +287,15 @@ void index_find_gtid(const void *data, size_t n, uint64_t era, const char *name,
     struct index_walk w;
     struct index_record record;
     *place = (struct index_place){};
-    *state = NULL;
-    if (flavour == FLAVOUR_NONE || index_walk_begin(&w, data, n, era, name, NULL)) {
+    *state = nullptr;
+    if (flavour == FLAVOUR_NONE || index_walk_begin(&w, data, n, era, name, nullptr)) {
         return;
     }
     struct search s = {
         .flavour = flavour, .passes = passes, .arg = arg, .set = gtid_set_new(flavour)};
-    s.state = flavour == FLAVOUR_MARIADB ? gtid_set_new(flavour) : NULL;
+    s.state = flavour == FLAVOUR_MARIADB ? gtid_set_new(flavour) : nullptr;
     search_skip_groups(&s, &w, limit, place);
-    while (index_walk_next(&w, &record, NULL) == 1 && w.place <= limit) {
+    while (index_walk_next(&w, &record, nullptr) == 1 && w.place <= limit) {
         if (record.kind != INDEX_ENTRY) {
             continue;
         }

@@ -192,7 +192,7 @@ static void become_vague(struct index_builder *b)
     gtid_set_free(b->added);
     gtid_set_free(b->group);
     gtid_set_free(b->all);
-    b->added = b->group = b->all = NULL;
+    b->added = b->group = b->all = nullptr;
 }
 
 static void set_flavour(struct index_builder *b, enum flavour flavour)
@@ -200,7 +200,7 @@ static void set_flavour(struct index_builder *b, enum flavour flavour)
     b->flavour = flavour;
     b->added = gtid_set_new(flavour);
     b->group = gtid_set_new(flavour);
-    b->all = flavour == FLAVOUR_MARIADB ? gtid_set_new(flavour) : NULL;
+    b->all = flavour == FLAVOUR_MARIADB ? gtid_set_new(flavour) : nullptr;
 }
 
 static void add_gtid(struct index_builder *b, const struct gtid *gtid)
@@ -406,7 +406,7 @@ static bool load_set(struct index_builder *b, const struct index_record *record)
         set_flavour(b, record->flavour);
     }
     LOCAL_GTIDS(set) = gtid_set_new(record->flavour);
-    return record->flavour == b->flavour && index_record_set(record, set, NULL) == 0 &&
+    return record->flavour == b->flavour && index_record_set(record, set, nullptr) == 0 &&
            gtid_set_union(b->group, set) == 0 && (!b->all || gtid_set_union(b->all, set) == 0);
 }
 
@@ -417,8 +417,9 @@ static bool load_entry(struct index_builder *b, struct index_walk *w,
                        const struct index_record *entry, uint64_t limit)
 {
     struct index_record sum;
-    if (w->place > limit || (w->in_group == INDEX_GROUP && (index_walk_next(w, &sum, NULL) != 1 ||
-                                                            sum.kind != INDEX_GROUP_SUM))) {
+    if (w->place > limit ||
+        (w->in_group == INDEX_GROUP &&
+         (index_walk_next(w, &sum, nullptr) != 1 || sum.kind != INDEX_GROUP_SUM))) {
         return false;
     }
     if (entry->vague && !b->vague) {
@@ -439,7 +440,7 @@ static void load_hashes(struct index_builder *b, struct index_walk *good, uint64
 {
     struct index_walk w = *good;
     struct index_record record;
-    while (index_walk_next(&w, &record, NULL) == 1 && record.kind == INDEX_HASH &&
+    while (index_walk_next(&w, &record, nullptr) == 1 && record.kind == INDEX_HASH &&
            w.hashes * b->block <= to) {
         *good = w;
     }
@@ -462,12 +463,12 @@ struct index_builder *index_builder_load(const void *data, size_t n, uint64_t er
     struct index_walk w;
     struct index_record record;
     *kept = 0;
-    if (index_walk_begin(&w, data, n, era, name, NULL) || w.step != step || w.block != block) {
-        return NULL;
+    if (index_walk_begin(&w, data, n, era, name, nullptr) || w.step != step || w.block != block) {
+        return nullptr;
     }
     struct index_builder *b = builder_new(w.version, step, block);
     struct index_walk good = w;
-    while (index_walk_next(&w, &record, NULL) == 1 && record.kind != INDEX_SEAL) {
+    while (index_walk_next(&w, &record, nullptr) == 1 && record.kind != INDEX_SEAL) {
         if (record.kind == INDEX_ENTRY) {
             if (!load_entry(b, &w, &record, limit)) {
                 break;

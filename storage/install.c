@@ -63,7 +63,7 @@ static int each_era(const struct install_context *p,
     LOCAL_STR(fetch) = mem_printf("%s/fetch", p->data_dir);
     int rv = dirs_list(p->env, fetch, &names, em);
     for (size_t i = 0; i < names.n && !rv; i++) {
-        uint64_t era = strtoull(names.name[i], NULL, 10);
+        uint64_t era = strtoull(names.name[i], nullptr, 10);
         LOCAL_STR(dir) = dirs_era(fetch, era);
         rv = era ? each(p, era, dir, em) : 0;
     }
@@ -173,7 +173,7 @@ int install_drop(struct env *env, const char *data_dir, struct errmsg *em)
     LOCAL_STR(dir) = mem_printf("%s/fetch", data_dir);
     int rv = dirs_unlink(env, mem_printf("%s/ready", dir), em);
     rv = rv ? rv : dirs_sync(env, mem_str(dir), em);
-    return rv ? rv : install_remove_others(env, data_dir, NULL, 0, em);
+    return rv ? rv : install_remove_others(env, data_dir, nullptr, 0, em);
 }
 
 /* ---- putting in place ---- */
@@ -229,7 +229,7 @@ static int tail_open(struct env *env, const char *data_dir, const struct filelis
                      const struct install *in, struct tail *tail, struct errmsg *em)
 {
     size_t at, n = filelist_count(old);
-    *tail = (struct tail){.bytes = NULL};
+    *tail = (struct tail){.bytes = nullptr};
     if (n) {
         filelist_get(old, n - 1, &tail->file);
     }

@@ -66,7 +66,7 @@ static void forget_jump(struct iterator *r)
 {
     r->jump = (struct index_place){};
     gtid_set_free(r->jump_state);
-    r->jump_state = NULL;
+    r->jump_state = nullptr;
 }
 
 void iterator_close_file(struct iterator *r)
@@ -74,9 +74,9 @@ void iterator_close_file(struct iterator *r)
     forget_jump(r);
     iterator_forget_hashes(r);
     env_close(r->handle);
-    r->handle = NULL;
+    r->handle = nullptr;
     fileset_file_unref(r->file);
-    r->file = NULL;
+    r->file = nullptr;
 }
 
 /* Opens the bytes of a file, wherever they are now. */
@@ -85,7 +85,7 @@ static int open_handle(struct iterator *r, struct fileset_file *file, struct env
 {
     const struct fileset_entry *end;
     uint64_t offset;
-    *handle = NULL;
+    *handle = nullptr;
     if (fileset_place(r->sub->fileset, file->ordinal) != FILE_ARCHIVED) {
         int rv = env_open(r->sub->env, file->path, ENV_READ, handle, em);
         if (rv != E_NOTFOUND) {
@@ -115,7 +115,7 @@ static int iterator_load_held(struct iterator *r, struct fileset_file *file, str
         return 0;
     }
     gtid_set_free(r->held);
-    r->held = NULL;
+    r->held = nullptr;
     r->held_era = file->era;
     if (file->era == 1 || r->have) {
         return 0;
@@ -124,7 +124,7 @@ static int iterator_load_held(struct iterator *r, struct fileset_file *file, str
         return filelist_before(files, at, &r->held, em);
     }
     /* the file's era was removed from the list while the file was being read */
-    r->held = file->state_before ? gtid_set_copy(file->state_before) : NULL;
+    r->held = file->state_before ? gtid_set_copy(file->state_before) : nullptr;
     return 0;
 }
 
@@ -173,7 +173,7 @@ static int iterator_enter_file(struct iterator *r, struct fileset_file *next, st
         r->look = true; /* waiting for the index is faster than downloading what it can skip */
     } else if (!rv && r->by_gtid) {
         /* use the index to skip what the replica has; if that fails, read event by event */
-        (void)iterator_find_jump(r, NULL);
+        (void)iterator_find_jump(r, nullptr);
     }
     return rv;
 }
@@ -329,7 +329,7 @@ int iterator_search_index(struct iterator *r, uint64_t worth, enum flavour flavo
         return 0;
     }
     bool sealed = end->file->ordinal != r->file->ordinal;
-    if (sealed && iterator_sealed_size(r, &size, NULL)) {
+    if (sealed && iterator_sealed_size(r, &size, nullptr)) {
         return 0;
     }
     worth = worth < size ? worth : size;
@@ -374,7 +374,7 @@ int iterator_find_jump(struct iterator *r, struct errmsg *em)
 
 int iterator_find_position(struct iterator *r, uint64_t position, struct errmsg *em)
 {
-    return iterator_search_index(r, position, FLAVOUR_NONE, NULL, NULL, em);
+    return iterator_search_index(r, position, FLAVOUR_NONE, nullptr, nullptr, em);
 }
 
 static bool any_passes(void *arg, const struct gtid_set *state)
@@ -387,7 +387,7 @@ static bool any_passes(void *arg, const struct gtid_set *state)
 int iterator_find_state(struct iterator *r, uint64_t limit, struct errmsg *em)
 {
     forget_jump(r);
-    return iterator_search_index(r, limit, FLAVOUR_MARIADB, any_passes, NULL, em);
+    return iterator_search_index(r, limit, FLAVOUR_MARIADB, any_passes, nullptr, em);
 }
 
 /* Continues at the offset that was found in the index (r->jump); everything before it is left
@@ -433,7 +433,7 @@ static int iterator_read_gtid_list(struct iterator *r, const uint8_t *event, siz
 {
     LOCAL_GTIDS(head) = gtid_set_new(FLAVOUR_MARIADB);
     int rv = event_crc_check(&r->format, event, n, em);
-    rv = rv ? rv : event_gtid_list_read(&r->format, event, n, head, NULL, em);
+    rv = rv ? rv : event_gtid_list_read(&r->format, event, n, head, nullptr, em);
     if (!rv) {
         iterator_take_head_state(r, head);
     }
@@ -456,7 +456,7 @@ int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev, bo
                   struct errmsg *em)
 {
     struct event_header h;
-    const uint8_t *event = NULL;
+    const uint8_t *event = nullptr;
     size_t there = 0;
     int rv = iterator_load(r, wanted, &h, &event, &there, em);
     bool pieces = !rv && comes_in_pieces(r, &h, wanted);
@@ -584,5 +584,5 @@ const struct event_format *iterator_format(const struct iterator *r, const uint8
 {
     *bytes = r->fde.data;
     *n = r->fde.len;
-    return r->fde.len > 0 ? &r->format : NULL;
+    return r->fde.len > 0 ? &r->format : nullptr;
 }

@@ -137,8 +137,8 @@ static int iterator_open_unpurged(struct store_sub *sub, uint64_t era, const cha
                                   struct errmsg *em)
 {
     int rv;
-    *out = NULL;
-    file = file ? store_split_name(file, &era) : NULL;
+    *out = nullptr;
+    file = file ? store_split_name(file, &era) : nullptr;
     do {
         /* Try again if the file was purged after it was looked up in the file set. The file set is
          * newer by then and does not have the file. */
@@ -242,7 +242,7 @@ bool iterator_has_all_before(void *arg, const struct gtid_set *before)
 
 static bool has_own_domains_before(void *arg, const struct gtid_set *before)
 {
-    LOCAL_GTIDS(own) = before ? gtid_set_copy(before) : NULL;
+    LOCAL_GTIDS(own) = before ? gtid_set_copy(before) : nullptr;
     return !own || (!gtid_set_keep_related(own, arg) && gtid_set_within_position(own, arg));
 }
 
@@ -269,8 +269,8 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
 static int refuse_hidden_domains(const struct filelist *files, size_t visible,
                                  const struct gtid_set *have, bool is_inside, struct errmsg *em)
 {
-    LOCAL_GTIDS(before) = NULL;
-    LOCAL_GTIDS(held) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
+    LOCAL_GTIDS(held) = nullptr;
     struct filelist_file file;
     size_t at;
     int rv = filelist_search(files, visible,
@@ -334,11 +334,11 @@ int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struc
 {
     struct fileset_entry entry;
     bool mariadb = gtid_set_flavour(have) == FLAVOUR_MARIADB;
-    *out = NULL;
+    *out = nullptr;
     struct iterator *r = iterator_new(sub);
     int rv;
     r->by_gtid = true;
-    r->have = mariadb ? NULL : gtid_set_copy(have);
+    r->have = mariadb ? nullptr : gtid_set_copy(have);
     do {
         rv = find_start_file(sub, have, &entry, em);
         if (rv) {
@@ -398,7 +398,7 @@ static int read_state_at_head(struct store_sub *sub, const struct fileset_file *
 {
     struct iterator *r;
     struct iterator_event ev;
-    *head = NULL;
+    *head = nullptr;
     int rv = iterator_open_position(sub, file->era, file->name, EVENT_MAGIC_SIZE, &r, em);
     if (rv) {
         return rv;
@@ -407,7 +407,7 @@ static int read_state_at_head(struct store_sub *sub, const struct fileset_file *
            strcmp(ev.file, file->name) == 0) {
         if (ev.type == EVENT_GTID_LIST) {
             *head = gtid_set_new(FLAVOUR_MARIADB);
-            rv = event_gtid_list_read(&r->format, ev.bytes, ev.n, *head, NULL, em);
+            rv = event_gtid_list_read(&r->format, ev.bytes, ev.n, *head, nullptr, em);
         }
     }
     iterator_close(r);
@@ -418,13 +418,13 @@ int iterator_gtids_at(struct store_sub *sub, const char *file, uint64_t position
                       struct gtid_set **state, struct errmsg *em)
 {
     struct iterator *r, *from;
-    *state = NULL;
+    *state = nullptr;
     int rv = iterator_open_position(sub, 0, file, position, &r, em);
     if (rv) {
         return rv;
     }
     uint64_t place = EVENT_MAGIC_SIZE;
-    struct gtid_set *set = NULL;
+    struct gtid_set *set = nullptr;
     rv = read_state_at_head(sub, r->file, &set, em);
     set = set ? set : gtid_set_new(FLAVOUR_MARIADB);
     rv = rv ? rv : iterator_find_state(r, position, em);
@@ -459,12 +459,12 @@ int iterator_open_once(struct store_sub *sub, uint64_t era, const char *file, ui
     if (gtid_set_flavour(r->held) != FLAVOUR_MARIADB) {
         return 0;
     }
-    LOCAL_GTIDS(state) = NULL;
+    LOCAL_GTIDS(state) = nullptr;
     LOCAL_STR(name) = mem_printf("%llu/%s", (unsigned long long)r->file->era, r->file->name);
     rv = iterator_gtids_at(sub, name, position, &state, em);
     if (rv) {
         iterator_close(r);
-        *out = NULL;
+        *out = nullptr;
     } else {
         iterator_await_rest(r, state);
     }

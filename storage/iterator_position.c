@@ -51,7 +51,7 @@ static void note_seen_state(struct awaited *a, const struct gtid_set *state)
     if (state && a->end.flavour && gtid_set_contains(state, &a->end)) {
         a->end.flavour = FLAVOUR_NONE;
     }
-    while (state && gtid_set_next(state, &at, &pair, NULL)) {
+    while (state && gtid_set_next(state, &at, &pair, nullptr)) {
         note_seen_gtid(a, &pair);
     }
 }
@@ -110,7 +110,7 @@ void iterator_await(struct iterator *r, const struct gtid_set *position)
 {
     struct gtid gtid;
     size_t at = 0;
-    while (gtid_set_next(position, &at, &gtid, NULL)) {
+    while (gtid_set_next(position, &at, &gtid, nullptr)) {
         /* The last GTID of a deleted domain is neither in the file's head nor after it. */
         const struct gtid_set *before = r->file->state_before;
         if (!iterator_domain_is_deleted(r->held, before, gtid.domain) ||
@@ -189,14 +189,14 @@ static bool is_written_by_new_source(const struct iterator *r, const struct gtid
     for (size_t i = 0; i < r->n_unreached; i++) {
         waits = waits || !r->unreached[i].unlogged;
     }
-    return r->crossed && waits && event_peek(r->fde.data, r->fde.len, &format, NULL) == 0 &&
+    return r->crossed && waits && event_peek(r->fde.data, r->fde.len, &format, nullptr) == 0 &&
            gtid->server == format.server_id;
 }
 
 bool iterator_position_has(struct iterator *r, const struct gtid *gtid)
 {
     if (r->arriving) {
-        iterator_take_head_state(r, NULL);
+        iterator_take_head_state(r, nullptr);
     }
     for (size_t i = 0; i < r->n_unreached; i++) {
         struct awaited *a = &r->unreached[i];
@@ -225,9 +225,9 @@ bool iterator_position_passes(void *arg, const struct gtid_set *state)
     size_t at = 0;
     bool newest;
     while (gtid_set_next(state, &at, &pair, &newest)) {
-        const struct awaited *a = NULL;
+        const struct awaited *a = nullptr;
         for (size_t i = 0; i < r->n_unreached && !a; i++) {
-            a = r->unreached[i].gtid.domain == pair.domain ? &r->unreached[i] : NULL;
+            a = r->unreached[i].gtid.domain == pair.domain ? &r->unreached[i] : nullptr;
         }
         if (!a) {
             return false;

@@ -50,7 +50,7 @@ static int part_read(struct iterator *r, uint64_t start, size_t n, struct part *
                 : err_set(em, (*part)->bytes.err, "cannot allocate %zu bytes", n);
     if (!to || got != n) { /* if the file is too short, iterator_next says so */
         part_free(*part);
-        *part = NULL;
+        *part = nullptr;
         /* iterator_next waits for the archive only if it has to */
         return rv && !iterator_may_retry(rv) ? iterator_at_fault(r, rv, em) : 0;
     }
@@ -63,7 +63,7 @@ static int part_read(struct iterator *r, uint64_t start, size_t n, struct part *
 static int part_of_block(struct iterator *r, uint64_t at, struct part **part, struct errmsg *em)
 {
     uint64_t start, end;
-    *part = NULL;
+    *part = nullptr;
     if (!iterator_find_block(r, at, &start, &end)) {
         return 0;
     }
@@ -73,7 +73,7 @@ static int part_of_block(struct iterator *r, uint64_t at, struct part **part, st
     }
     if (*part && !iterator_block_is_sound(r, start, (*part)->bytes.data, (*part)->bytes.len)) {
         part_free(*part);
-        *part = NULL;
+        *part = nullptr;
     }
     return rv;
 }
@@ -86,14 +86,14 @@ static int part_of_events(struct iterator *r, struct part **part, struct errmsg 
      * that crosses into the next hashed block is needed; that block is read as a whole later. */
     size_t most = r->at < r->hashes.size ? RUN_BYTES / 4 : 2 * RUN_BYTES, at = 0;
     size_t n = left < most ? (size_t)left : most;
-    *part = NULL;
+    *part = nullptr;
     bool can_check = r->format.checksum != CHECKSUM_NONE || cache_file_is(r->handle);
     int rv = can_check ? part_read(r, r->at, n, part, em) : 0;
     while (*part && n - at >= EVENT_HEADER_SIZE) {
         const uint8_t *event = (*part)->bytes.data + at;
         size_t size = event_size(event);
         if (size > n - at || size < EVENT_HEADER_SIZE ||
-            event_crc_check(&r->format, event, size, NULL)) {
+            event_crc_check(&r->format, event, size, nullptr)) {
             break;
         }
         at += size;
@@ -117,7 +117,7 @@ static struct part *part_find(const struct iterator *r, uint64_t at, bool block)
             return part;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Gives the cached range of the file that contains offset `at`, or reads one if none is cached.
@@ -127,7 +127,7 @@ static int part_get(struct iterator *r, uint64_t at, bool block, bool again, str
                     struct errmsg *em)
 {
     struct store_sub *sub = r->sub;
-    *part = again ? NULL : part_find(r, at, block);
+    *part = again ? nullptr : part_find(r, at, block);
     if (*part) {
         return 0;
     }
@@ -175,7 +175,7 @@ static bool take_gtid(struct iterator *r, struct range *range, const uint8_t *ev
         range->last = event;
         return true;
     }
-    if (event_gtid_read(&r->format, event, size, &g, NULL)) {
+    if (event_gtid_read(&r->format, event, size, &g, nullptr)) {
         return false;
     }
     bool may_have = have && g.gtid.flavour == FLAVOUR_MYSQL;
@@ -253,7 +253,7 @@ int iterator_next_run(struct iterator *r, size_t max, const bool unusual[256],
     /* Up to three attempts to get checked bytes. 0: a whole block of the file, checked by its hash
      * in the index. If it has no hash, or the next transaction does not end in it, use events that
      * are checked one by one: 1: cached ones, 2: newly read ones. */
-    struct part *part = NULL;
+    struct part *part = nullptr;
     /* true: `part` begins at r->at, so reading it again gives nothing new */
     bool fresh = false;
     rv = 0;
@@ -313,7 +313,7 @@ int iterator_next_piece(struct iterator *r, size_t max, const uint8_t **bytes, s
     CHECK(max >= EVENT_CRC_SIZE && r->rest.left > 0);
     *n = 0;
     size_t take = piece_size(r, max);
-    struct part *part = NULL;
+    struct part *part = nullptr;
     int rv = r->rest.hashed ? part_get(r, r->rest.at, true, false, &part, em) : 0;
     if (part) { /* return the bytes from here on, at most to the end of the block */
         size_t before = (size_t)(r->rest.at - part->start), there = part->bytes.len - before;

@@ -23,7 +23,7 @@ static void add_part(struct buf *parts, uint64_t from, struct index_place to)
 {
     struct other_part *last = parts->len
                                   ? (struct other_part *)(void *)(parts->data + parts->len) - 1
-                                  : NULL;
+                                  : nullptr;
     if (last && last->to.offset == from) {
         last->to = to;
     } else {
@@ -45,11 +45,11 @@ static size_t find_other_parts(struct iterator *r, const char *patterns)
     r->others.ordinal = r->file->ordinal;
     r->others.next = 0;
     stretch_want(patterns, &wanted);
-    if (cache_file_is(r->handle) || iterator_load_index(r, false, 0, &index, NULL) ||
-        index_walk_begin(&w, index.data, index.len, r->file->era, r->file->name, NULL)) {
+    if (cache_file_is(r->handle) || iterator_load_index(r, false, 0, &index, nullptr) ||
+        index_walk_begin(&w, index.data, index.len, r->file->era, r->file->name, nullptr)) {
         return index.len;
     }
-    while (index_walk_next(&w, &record, NULL) == 1 && w.place <= r->limit) {
+    while (index_walk_next(&w, &record, nullptr) == 1 && w.place <= r->limit) {
         if (record.kind != INDEX_ENTRY) {
             continue;
         }
@@ -80,7 +80,7 @@ size_t iterator_skip_other_tables(struct iterator *r, const char *patterns)
     if (*next == n || parts[*next].from > r->at) {
         return work;
     }
-    if (index_check_place(r->handle, &parts[*next].to, NULL)) {
+    if (index_check_place(r->handle, &parts[*next].to, nullptr)) {
         *next = n;
     } else {
         r->jump = parts[*next].to;

@@ -48,9 +48,9 @@ int iterator_load_index(struct iterator *r, bool sealed, uint64_t size, struct b
     const struct fileset_file *file = r->file;
     LOCAL_STR(path) = index_path(r->sub->store->index_dir, file->era, file->name);
     int rv = cache_file_is(r->handle) ? cache_file_read_index(r->handle, data, em)
-                                      : env_read_file(r->sub->env, path, data, NULL);
+                                      : env_read_file(r->sub->env, path, data, nullptr);
     if (!rv && sealed) {
-        rv = index_check_sealed(data->data, data->len, file->era, file->name, size, NULL);
+        rv = index_check_sealed(data->data, data->len, file->era, file->name, size, nullptr);
     }
     return rv;
 }
@@ -75,12 +75,12 @@ static void iterator_take_hashes(struct iterator *r, const struct buf *index, ui
 {
     struct index_walk w;
     struct index_record record;
-    if (index_walk_begin(&w, index->data, index->len, r->file->era, r->file->name, NULL)) {
+    if (index_walk_begin(&w, index->data, index->len, r->file->era, r->file->name, nullptr)) {
         return;
     }
     r->hashes.block = w.block;
     r->hashes.hash = mem_array(index->len / INDEX_HASH_SIZE + 1, INDEX_HASH_SIZE);
-    while (index_walk_next(&w, &record, NULL) == 1) {
+    while (index_walk_next(&w, &record, nullptr) == 1) {
         if (record.hash &&
             (record.kind == INDEX_SEAL || (r->hashes.n + 1) * r->hashes.block <= size)) {
             memcpy(r->hashes.hash + r->hashes.n++ * INDEX_HASH_SIZE, record.hash, INDEX_HASH_SIZE);
@@ -110,14 +110,14 @@ static int iterator_load_hashes(struct iterator *r, struct errmsg *em)
         return rv;
     }
     LOCAL_BUF(index, INDEX_MAX);
-    int there = iterator_load_index(r, sealed, size, &index, NULL);
+    int there = iterator_load_index(r, sealed, size, &index, nullptr);
     if (!there) {
         iterator_take_hashes(r, &index, size);
     }
     if (there && fileset_place(r->sub->fileset, r->file->ordinal) == FILE_ARCHIVED) {
         /* The file was purged with its index while it was open. The archive has both. */
         env_close(r->handle);
-        r->handle = cache_file_open(r->sub, r->file, NULL, r->by_gtid);
+        r->handle = cache_file_open(r->sub, r->file, nullptr, r->by_gtid);
     } else if (there && sealed && bare) {
         return rebuild_ask(r->sub->store, r->file, size)
                    ? iterator_indexing(r, em)
@@ -130,7 +130,7 @@ static int iterator_load_hashes(struct iterator *r, struct errmsg *em)
 
 bool iterator_find_block(struct iterator *r, uint64_t at, uint64_t *start, uint64_t *end)
 {
-    if (!r->hashes.known && iterator_load_hashes(r, NULL)) {
+    if (!r->hashes.known && iterator_load_hashes(r, nullptr)) {
         return false;
     }
     if (at >= r->hashes.size) {

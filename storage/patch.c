@@ -122,5 +122,5 @@ static bool overwrite_steps(uint8_t *bytes, size_t n, struct cur patch)
 
 bool patch_overwrite(void *bytes, size_t n, struct cur patch)
 {
-    return overwrite_steps(NULL, n, patch) && overwrite_steps(bytes, n, patch);
+    return overwrite_steps(nullptr, n, patch) && overwrite_steps(bytes, n, patch);
 }

@@ -107,7 +107,7 @@ static void purge_step_or_die(struct purge *p, size_t max)
     writer_die_if(w, rv < 0 ? rv : 0, "remove purged files in", w->binlog_dir);
     if (rv == 0) {
         filelist_unref(p->old);
-        p->old = NULL;
+        p->old = nullptr;
     }
 }
 
@@ -122,7 +122,7 @@ static void purge_on_turn(struct env_msg *msg)
         env_post(w->env, msg);
         return;
     }
-    w->purging = w->purging == p ? NULL : w->purging;
+    w->purging = w->purging == p ? nullptr : w->purging;
     purge_free(p);
 }
 
@@ -131,7 +131,7 @@ void purge_finish(struct writer *w)
     if (w->purging && w->purging->old) {
         purge_step_or_die(w->purging, SIZE_MAX);
     }
-    w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
+    w->purging = nullptr; /* the purge's message is still posted; its handler frees the purge */
 }
 
 void purge_make_way(struct writer *w, const struct fileset_file *file)
@@ -180,7 +180,7 @@ int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, stru
                     bool *torn, struct errmsg *em)
 {
     LOCAL_STR(path) = checkpoint_list_path(binlog_dir, list);
-    *old = NULL;
+    *old = nullptr;
     LOCAL_BUF(data, OLD_LIST_MAX);
     int rv = env_read_file(env, path, &data, em);
     rv = rv ? rv : filelist_load(data.data, data.len, true, old, em);

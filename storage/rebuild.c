@@ -39,7 +39,7 @@ static void rebuild_free(struct rebuild *job)
 void rebuild_drop_all(struct writer *w)
 {
     /* The first job is not freed here: its message is posted, and rebuild_step will free it. */
-    struct rebuild *job = w->rebuilds ? w->rebuilds->next : NULL;
+    struct rebuild *job = w->rebuilds ? w->rebuilds->next : nullptr;
     while (job) {
         struct rebuild *next = job->next;
         rebuild_free(job);
@@ -137,7 +137,7 @@ static bool rebuild_is_queued(const struct writer *w, uint64_t ordinal)
     while (job && job->file->ordinal != ordinal) {
         job = job->next;
     }
-    return job != NULL;
+    return job != nullptr;
 }
 
 static void rebuild_enqueue(struct env_msg *msg)

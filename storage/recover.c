@@ -289,7 +289,7 @@ static int load_usable_checkpoint(struct writer *w, struct checkpoint *cp, struc
             em->text);
     filelist_unref(*files);
     filelist_unref(*later);
-    *files = *later = NULL;
+    *files = *later = nullptr;
     rv = return_to_snapshot(w, o->snapshot, em);
     return rv ? rv : recover_load_checkpoint(w, cp, files, later, torn, em);
 }
@@ -298,10 +298,10 @@ static int load_usable_checkpoint(struct writer *w, struct checkpoint *cp, struc
 
 int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, struct errmsg *em)
 {
-    struct filelist *later = NULL;
+    struct filelist *later = nullptr;
     bool torn = false;
     *cp = (struct checkpoint){};
-    *files = NULL;
+    *files = nullptr;
     int rv = env_make_dir(w->env, w->data_dir, "binlog", em);
     rv = rv ? rv : env_make_dir(w->env, w->data_dir, "index", em);
     /* A crash may have come between creating a directory and syncing its parent. */
@@ -327,7 +327,7 @@ int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, st
     rv = rv ? rv : checkpoint_cut_list(w->env, w->binlog_dir, cp, em);
     if (rv) {
         filelist_unref(*files);
-        *files = NULL;
+        *files = nullptr;
     }
     filelist_unref(later);
     return rv;

@@ -113,7 +113,7 @@ static int repair_do_step(struct repair *r)
 static void repair_drop_patches(struct repair *r)
 {
     env_close(r->scratch);
-    r->scratch = NULL;
+    r->scratch = nullptr;
     r->n_patches = 0;
 }
 
@@ -197,7 +197,7 @@ static void repair_post_step(struct repair *r, uint8_t *theirs)
 
 void repair_check(struct repair *r)
 {
-    repair_post_step(r, NULL);
+    repair_post_step(r, nullptr);
 }
 
 void repair_take(struct repair *r, const uint8_t *piece)

@@ -80,7 +80,7 @@ static void scan_as_far_as_possible(struct env *env, const char *path, uint64_t 
 
 static void measure_tails(struct tails *t, struct binlog_end *end)
 {
-    struct scan_found found = {.gtids = NULL};
+    struct scan_found found = {.gtids = nullptr};
     for (size_t i = 0; i < t->n; i++) {
         struct tail *tail = &t->items[i];
         LOCAL_STR(path) = dirs_file(t->binlog_dir, tail->era, tail->name);
@@ -145,7 +145,7 @@ static int save_tails(const struct tails *t, const char *data_dir, const struct 
         rv = rv ? rv : env_rename(t->env, tmp, path, em);
     }
     if (rv) {
-        (void)env_unlink(t->env, tmp, NULL);
+        (void)env_unlink(t->env, tmp, nullptr);
     }
     return rv ? rv : env_sync_dir(t->env, dir, em);
 }
@@ -185,7 +185,7 @@ int salvage_list(struct env *env, const char *data_dir, struct salvaged **first,
     int rv = dirs_list(env, dir, &names, em);
     for (size_t i = 0; i < names.n && !rv; i++) {
         struct salvaged item = {.next = *first};
-        struct scan_found found = {.gtids = NULL};
+        struct scan_found found = {.gtids = nullptr};
         if (read_name(names.name[i], &item.end)) {
             item.path = mem_printf("%s/%s", dir, names.name[i]);
             scan_as_far_as_possible(env, item.path, 0, &found);

@@ -151,7 +151,7 @@ static void scan_note_transaction(struct scan *s)
 static int scan_next_event(struct scan *s, struct errmsg *em)
 {
     struct event_header h;
-    const uint8_t *event = NULL;
+    const uint8_t *event = nullptr;
     int rv = scan_load_event(s, &h, &event, em);
     if (rv == NOT_YET) {
         return rv;
@@ -239,7 +239,7 @@ static int scan_read_format(struct scan *s, uint64_t from, struct errmsg *em)
 int scan_open(struct env *env, const char *path, struct index_builder *b, uint64_t from,
               uint64_t to, struct scan **out, struct errmsg *em)
 {
-    *out = NULL;
+    *out = nullptr;
     struct scan *s = MEM_NEW(struct scan, .path = mem_str(path), .builder = b, .at = STORE_MAGIC,
                              .to = to, .window.bytes.max = UINT32_MAX,
                              .sum = crc32c_of(0, EVENT_MAGIC, EVENT_MAGIC_SIZE));
@@ -265,7 +265,7 @@ int scan_transactions(struct env *env, const char *path, uint64_t from, struct s
 {
     struct scan *s;
     found->head = found->end = 0;
-    int rv = scan_open(env, path, NULL, STORE_MAGIC, 0, &s, em);
+    int rv = scan_open(env, path, nullptr, STORE_MAGIC, 0, &s, em);
     if (rv) {
         return rv;
     }
@@ -430,10 +430,10 @@ int index_ahead_continue(struct index_ahead *a, struct errmsg *em)
     size_t kept = 0;
     buf_bytes(&a->head, made->data, made->len);
     scan_close(a->scan);
-    a->scan = NULL;
+    a->scan = nullptr;
     index_builder_free(a->builder);
     a->builder = a->head.err
-                     ? NULL
+                     ? nullptr
                      : index_builder_load(a->head.data, a->head.len, a->era, a->name, a->step,
                                           a->block, a->boundary, a->boundary, &kept);
     a->boundary = 0;

@@ -59,7 +59,7 @@ uint64_t search_bytes_after(struct store_sub *sub, const struct search_place *pl
     struct search_place end;
     struct filelist_walk w;
     size_t at;
-    if (search_end(sub, &end, NULL) ||
+    if (search_end(sub, &end, nullptr) ||
         !filelist_find(sub->fileset->files, place->era, place->file, &at)) {
         return 0;
     }
@@ -115,7 +115,7 @@ static bool has_none(void *arg, const struct gtid_set *set)
         LOCAL_GTIDS(both) = gtid_set_copy(set);
         return !gtid_set_intersect(both, wanted) && gtid_set_is_empty(both);
     }
-    while (gtid_set_next(wanted, &at, &gtid, NULL)) {
+    while (gtid_set_next(wanted, &at, &gtid, nullptr)) {
         if (gtid_set_contains(set, &gtid)) {
             return false;
         }
@@ -186,10 +186,10 @@ static int jump_to_next_entry(struct time_search *s, struct iterator *r)
         }
         s->index_of = r->file->ordinal;
     }
-    if (index_walk_begin(&w, s->index.data, s->index.len, r->file->era, r->file->name, NULL)) {
+    if (index_walk_begin(&w, s->index.data, s->index.len, r->file->era, r->file->name, nullptr)) {
         return 0;
     }
-    while (index_walk_next(&w, &record, NULL) == 1 && w.place <= r->limit) {
+    while (index_walk_next(&w, &record, nullptr) == 1 && w.place <= r->limit) {
         if (record.kind == INDEX_ENTRY && w.place >= r->at) {
             r->jump = (struct index_place){.offset = w.place, .tail = record.tail};
             int rv = index_check_place(r->handle, &r->jump, s->em);
@@ -224,7 +224,8 @@ static int next_transaction(struct time_search *s, struct iterator *r, struct se
         if (!has_begun && (ev.inside || ev.ends_transaction)) {
             has_begun = true;
             set_place(place, ev.era, ev.file, ev.start);
-            *time = event_is_gtid(ev.type) && !event_gtid_read(&r->format, ev.bytes, ev.n, &g, NULL)
+            *time = event_is_gtid(ev.type) &&
+                            !event_gtid_read(&r->format, ev.bytes, ev.n, &g, nullptr)
                         ? g.time
                         : le_u32(ev.bytes);
         }

@@ -23,7 +23,7 @@ void seed_encode(const struct seed *seed, struct buf *out)
 
 int seed_decode(struct seed *seed, struct cur *c, struct errmsg *em)
 {
-    *seed = (struct seed){.files = NULL};
+    *seed = (struct seed){.files = nullptr};
     if (cur_u32(c) != SEED_VERSION) {
         return err_set(em, E_VERSION, "holdfast and holdfastd have different versions");
     }

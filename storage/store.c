@@ -46,7 +46,7 @@ static int store_open_files(struct store *store, struct checkpoint *cp, struct e
     struct filelist *files;
     int rv = recover(w, cp, &files, em);
     if (!rv) {
-        rv = fileset_load(w->binlog_dir, NULL, files, &w->fileset, em);
+        rv = fileset_load(w->binlog_dir, nullptr, files, &w->fileset, em);
         filelist_unref(files);
     }
     if (!rv && cp->n > 0) {
@@ -67,16 +67,16 @@ int store_open(struct env *loop, const char *data_dir, const struct store_option
                                   .writer.binlog_dir = mem_printf("%s/binlog", data_dir),
                                   .index_dir = mem_printf("%s/index", data_dir),
                                   .cache_dir = mem_printf("%s/" CACHE_DIR, data_dir));
-    *out = NULL;
+    *out = nullptr;
     store->writer.store = store;
     store->options = options ? *options : (struct store_options){};
     struct store_options *o = &store->options;
     o->index_step = o->index_step ? o->index_step : INDEX_STEP;
     o->index_block = o->index_block ? o->index_block : INDEX_BLOCK;
     o->walk_max = o->walk_max ? o->walk_max : STORE_WALK_MAX;
-    store->is_repairable = o->snapshot != NULL;
+    store->is_repairable = o->snapshot != nullptr;
     int rv = store_open_files(store, &cp, em);
-    o->snapshot = NULL;
+    o->snapshot = nullptr;
     if (!rv) {
         rv = env_spawn(loop, "storage", &store->env);
         if (rv) {
@@ -208,7 +208,7 @@ static void store_run_job(struct env_msg *msg)
 {
     struct store_job *job = CONTAINER_OF(msg, struct store_job, msg);
     struct writer *w = &job->store->writer;
-    job->next = NULL;
+    job->next = nullptr;
     job->msg.run = store_job_done; /* runs when the writer sends the job back to the loop */
     atomic_fetch_sub(&job->store->queued, 1);
     bool indexed = job->kind < JOB_DRAIN;
@@ -243,7 +243,7 @@ static void store_run_job(struct env_msg *msg)
         }
     }
     fileset_file_unref(job->file);
-    job->file = NULL;
+    job->file = nullptr;
     writer_finish_jobs(w, job);
 }
 
@@ -266,7 +266,7 @@ static void store_post_held(struct store *store)
             env_post(store->env, &job->msg);
         }
     }
-    store->held = NULL;
+    store->held = nullptr;
     store->held_bytes = 0;
     store->posted_at = env_now(store->loop);
     env_timer_stop(&store->hold);
@@ -319,7 +319,7 @@ void store_write(struct store *store, uint64_t index, uint64_t offset, const uin
                                         .bytes = bytes,
                                         .n = n,
                                         .boundary = boundary,
-                                        .txns = txns ? *txns : (struct store_txns){.next = NULL},
+                                        .txns = txns ? *txns : (struct store_txns){.next = nullptr},
                                         .done = done,
                                         .arg = arg});
 }
@@ -332,7 +332,7 @@ void store_cut(struct store *store, uint64_t index, uint64_t boundary)
 void store_purge(struct store *store, uint64_t index, uint64_t era, const char *name,
                  struct filelist_kept kept)
 {
-    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, nullptr);
     damage_purge(store, era, name);
     store_do(store,
              &(struct store_job){.kind = JOB_PURGE, .index = index, .file = file, .kept = kept});
@@ -378,14 +378,14 @@ void store_drain(struct store *store, void (*done)(void *arg), void *arg)
 void store_begin_repair(struct store *store, uint64_t era, const char *name,
                         void (*done)(void *arg), void *arg)
 {
-    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, nullptr);
     store_do(store,
              &(struct store_job){.kind = JOB_BEGIN_REPAIR, .file = file, .done = done, .arg = arg});
 }
 
 void store_end_repair(struct store *store, uint64_t era, const char *name)
 {
-    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, NULL);
+    struct fileset_file *file = fileset_file_new(store->writer.binlog_dir, era, name, nullptr);
     store_drop_damage(store, era, name);
     store_do(store, &(struct store_job){.kind = JOB_END_REPAIR, .file = file});
 }

@@ -52,9 +52,9 @@ static bool trash_shorten(struct env *env, const char *path)
 {
     LOCAL_FILE(file);
     uint64_t size;
-    return !env_open(env, path, ENV_WRITE, &file, NULL) && env_is_sole_user(file) &&
-           !env_size(file, &size, NULL) && size > STEP_BYTES &&
-           !env_truncate(file, size - STEP_BYTES, NULL);
+    return !env_open(env, path, ENV_WRITE, &file, nullptr) && env_is_sole_user(file) &&
+           !env_size(file, &size, nullptr) && size > STEP_BYTES &&
+           !env_truncate(file, size - STEP_BYTES, nullptr);
 }
 
 static void trash_step(struct env_timer *timer)

@@ -75,10 +75,10 @@ static void file_check_end(struct file_check *c)
     scan_close(c->scan);
     index_builder_free(c->builder);
     mem_free(c->path);
-    c->file = NULL;
-    c->scan = NULL;
-    c->builder = NULL;
-    c->path = NULL;
+    c->file = nullptr;
+    c->scan = nullptr;
+    c->builder = nullptr;
+    c->path = nullptr;
 }
 
 /* The new index is compared with the one on disk, so it has to be of the same version. */
@@ -87,8 +87,8 @@ static unsigned version_on_disk(const struct file_check *c)
     LOCAL_STR(path) = index_path(c->index_dir, c->file->era, c->file->name);
     LOCAL_BUF(have, INDEX_MAX);
     struct index_walk w;
-    return env_read_file(c->env, path, &have, NULL) ||
-                   index_walk_begin(&w, have.data, have.len, c->file->era, c->file->name, NULL)
+    return env_read_file(c->env, path, &have, nullptr) ||
+                   index_walk_begin(&w, have.data, have.len, c->file->era, c->file->name, nullptr)
                ? INDEX_VERSION
                : w.version;
 }
@@ -106,10 +106,10 @@ static enum verify_verdict compare_indexes(const struct file_check *c, const str
     if ((!f->sealed || have->len == want->len) && memcmp(have->data, want->data, n) == 0) {
         return VERIFY_SOUND;
     }
-    CHECK(index_walk_begin(&b, want->data, want->len, f->era, f->name, NULL) == 0);
+    CHECK(index_walk_begin(&b, want->data, want->len, f->era, f->name, nullptr) == 0);
     if (index_walk_begin(&a, have->data, have->len, f->era, f->name, em) == 0 &&
         a.block == b.block) {
-        while (index_walk_next(&a, &x, NULL) == 1 && index_walk_next(&b, &y, NULL) == 1) {
+        while (index_walk_next(&a, &x, nullptr) == 1 && index_walk_next(&b, &y, nullptr) == 1) {
             uint64_t from = (b.hashes - (y.kind == INDEX_HASH)) * b.block;
             if (x.hash && y.hash && x.kind == y.kind &&
                 memcmp(x.hash, y.hash, INDEX_HASH_SIZE) != 0) {
@@ -351,7 +351,7 @@ int verify_begin(struct env *loop, struct store *store, const struct verify_file
                 .index_dir = mem_str(store->index_dir), .options = store->options,
                 .files = mem_array(n + 1, sizeof *files), .step_msg.run = verify_run_step,
                 .stop_msg.run = verify_stop_thread, .pause.fired = verify_pause_over);
-    *out = NULL;
+    *out = nullptr;
     for (; v->n < n; v->n++) {
         v->files[v->n] = files[v->n];
         v->files[v->n].name = mem_str(files[v->n].name);

@@ -27,7 +27,7 @@
 static struct fileset_file *writer_newest_file(struct writer *w)
 {
     const struct fileset_entry *entry = fileset_newest(w->fileset);
-    return entry ? entry->file : NULL;
+    return entry ? entry->file : nullptr;
 }
 
 static const char *writer_newest_path(struct writer *w)
@@ -67,7 +67,7 @@ static void sync_newest(struct writer *w)
 static void close_newest(struct writer *w)
 {
     env_close(w->newest);
-    w->newest = NULL;
+    w->newest = nullptr;
 }
 
 void writer_close_files(struct writer *w)
@@ -125,7 +125,7 @@ void writer_flush(struct writer *w)
     writer_index_flush(w);
     writer_publish(w);
     struct store_job *written = w->waiting;
-    w->waiting = NULL;
+    w->waiting = nullptr;
     if (written) {
         writer_finish_jobs(w, written);
     }
@@ -227,7 +227,7 @@ void writer_add_file(struct writer *w, struct store_job *job)
                                          filelist_size(w->fileset->files), next->files, &w->em),
                   "write the list of files in", w->binlog_dir);
     create_file(w, job->file);
-    job->file = NULL;
+    job->file = nullptr;
     fileset_unref(w->fileset);
     w->fileset = next;
     w->end = w->boundary = EVENT_MAGIC_SIZE;
@@ -338,9 +338,9 @@ void writer_close(struct writer *w)
     writer_close_files(w);
     w->closing = true;
     rebuild_drop_all(w);
-    w->purging = NULL; /* the purge's message is still posted; its handler frees the purge */
+    w->purging = nullptr; /* the purge's message is still posted; its handler frees the purge */
     fileset_unref(w->fileset);
-    w->fileset = NULL;
+    w->fileset = nullptr;
     mem_free(w->run);
-    w->run = NULL;
+    w->run = nullptr;
 }

@@ -28,7 +28,7 @@ void writer_index_close(struct writer *w)
     env_close(x->file);
     index_builder_free(x->builder);
     mem_free(x->path);
-    *x = (struct writer_index){.builder = NULL};
+    *x = (struct writer_index){.builder = nullptr};
 }
 
 /* ---- while the file grows ---- */
@@ -45,7 +45,7 @@ static void open_index_file(struct writer *w)
 void writer_index_flush(struct writer *w)
 {
     struct writer_index *x = &w->index;
-    struct buf *out = x->builder ? index_builder_out(x->builder) : NULL;
+    struct buf *out = x->builder ? index_builder_out(x->builder) : nullptr;
     if (!out || (out->len == 0 && !out->err)) {
         return;
     }
@@ -153,22 +153,22 @@ static struct index_builder *load_or_begin_index(struct writer *w, const struct 
                                                  struct env_file *bytes, size_t *kept)
 {
     const struct store_options *o = &w->store->options;
-    struct index_builder *b = NULL;
+    struct index_builder *b = nullptr;
     *kept = 0;
     LOCAL_BUF(data, INDEX_MAX);
-    if (env_read_file(w->env, w->index.path, &data, NULL) == 0) {
+    if (env_read_file(w->env, w->index.path, &data, nullptr) == 0) {
         b = index_builder_load(data.data, data.len, file->era, file->name, o->index_step,
                                o->index_block, cp->boundary, cp->size, kept);
     }
     struct index_place place = {.offset = b ? index_builder_place(b) : 0,
                                 .tail = b ? index_builder_tail(b) : 0};
-    if (place.offset > STORE_MAGIC && index_check_place(bytes, &place, NULL)) {
+    if (place.offset > STORE_MAGIC && index_check_place(bytes, &place, nullptr)) {
         env_log(
             w->env, ENV_WARN,
             "rebuilding index: it does not match the file, or the file cannot be read file=%s position=%llu",
             file->path, (unsigned long long)place.offset);
         index_builder_free(b);
-        b = NULL;
+        b = nullptr;
     }
     if (!b) {
         *kept = 0;
@@ -242,7 +242,7 @@ int writer_index_resume(struct writer *w, const struct fileset_file *file,
         if (rv == E_CORRUPT || (rv == E_IO && w->store->is_repairable)) {
             add_file_damage(w, file, em);
             index_builder_free(x->builder);
-            x->builder = NULL;
+            x->builder = nullptr;
             rv = 0;
         }
     }

@@ -24,7 +24,7 @@ static bool find_local_file(struct writer *w, const struct fileset_file *file,
     size_t at;
     writer_flush(w);
     return filelist_find_local(w->fileset->files, file->era, file->name, &at) &&
-           !fileset_at(w->fileset, at, entry, NULL);
+           !fileset_at(w->fileset, at, entry, nullptr);
 }
 
 void writer_begin_repair(struct writer *w, const struct fileset_file *file)
@@ -40,7 +40,7 @@ void writer_begin_repair(struct writer *w, const struct fileset_file *file)
                   file->path);
     if (!is_sealed) { /* the open file may be one that was deleted */
         env_close(w->newest);
-        w->newest = NULL;
+        w->newest = nullptr;
         w->dirty = false;
     }
 }

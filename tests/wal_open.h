@@ -10,7 +10,7 @@ static inline int wal_open(struct env *on, const char *dir, struct wal **out,
 {
     struct wal_damage damage;
     struct wal *wal;
-    *out = NULL;
+    *out = nullptr;
     int rv = wal_read(on, dir, (struct wal_mark){}, &wal, found, &damage, em);
     if (rv) {
         return rv;

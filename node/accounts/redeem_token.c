@@ -75,7 +75,7 @@ static void redeem_describe(const struct control *control, struct token_answer *
             snprintf(answer->awaited + used, sizeof answer->awaited - used, "%s ",
                      infos[i].address);
         }
-        if (infos[i].self && !env_addr_parse(infos[i].address, 0, &own, NULL)) {
+        if (infos[i].self && !env_addr_parse(infos[i].address, 0, &own, nullptr)) {
             answer->member_port = own.port;
         }
     }
@@ -252,7 +252,7 @@ static bool redeem_address_is_valid(const struct token_request *request)
     if (!request->uses || request->kind != TOKEN_FOR_NODE) {
         return true;
     }
-    if (env_addr_parse(request->address, 0, &addr, NULL)) {
+    if (env_addr_parse(request->address, 0, &addr, nullptr)) {
         return false;
     }
     env_addr_format(&addr, stored, sizeof stored);

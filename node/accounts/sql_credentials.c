@@ -302,7 +302,7 @@ void sql_check_credential(struct sql_call *call)
     bool has_password = sql_match(call, "IDENTIFIED BY") &&
                         sql_read_text(call, "IDENTIFIED BY", given.password, sizeof given.password);
     const struct record_credential *c = credentials_find(state, address);
-    const struct stored_login *stored = has_password ? &given : NULL;
+    const struct stored_login *stored = has_password ? &given : nullptr;
     for (size_t i = 0; !has_password && c && i < OWN_ACCOUNTS; i++) {
         stored = strcmp(c->logins[i].user, given.user) ? stored : &c->logins[i];
     }

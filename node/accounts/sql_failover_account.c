@@ -52,7 +52,7 @@ void sql_alter_failover_account(struct sql_call *call)
     }
     if (!call->failed) {
         struct source_settings login = servers_login(state, &account);
-        sql_try_login(call, &login, NULL, build_account, &account, sizeof account);
+        sql_try_login(call, &login, nullptr, build_account, &account, sizeof account);
         explicit_bzero(&login, sizeof login);
     }
     explicit_bzero(&account, sizeof account);
@@ -77,5 +77,5 @@ void sql_check_failover_account(struct sql_call *call)
         return;
     }
     struct source_settings login = servers_login(state, account);
-    sql_try_login(call, &login, NULL, NULL, "", 1);
+    sql_try_login(call, &login, nullptr, nullptr, "", 1);
 }

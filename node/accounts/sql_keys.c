@@ -148,7 +148,7 @@ static void work_done(struct env_msg *msg)
     struct key_work *w = CONTAINER_OF(msg, struct key_work, msg);
     if (w->control) {
         env_join(w->thread);
-        w->control->accounts->key_work = NULL;
+        w->control->accounts->key_work = nullptr;
         work_use_keys(w);
     }
     work_drop_keys(w);
@@ -161,8 +161,8 @@ void keys_stop(struct control *control)
     struct key_work *w = control->accounts->key_work;
     if (w) {
         env_join(w->thread); /* it has posted its message by now, and work_done frees it */
-        w->control = NULL;
-        control->accounts->key_work = NULL;
+        w->control = nullptr;
+        control->accounts->key_work = nullptr;
     }
 }
 
@@ -186,7 +186,7 @@ static void work_begin(struct sql_call *call, const struct key_work *wanted)
     w->running_id = cluster_seal_key(control->cluster)->id;
     for (size_t i = 0, n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX); i < n;
          i++) {
-        w->ports[i] = env_addr_parse(infos[i].address, 0, &addr, NULL) ? 0 : addr.port;
+        w->ports[i] = env_addr_parse(infos[i].address, 0, &addr, nullptr) ? 0 : addr.port;
     }
     if (env_spawn(control->loop, "keys", &w->thread)) {
         explicit_bzero(w, sizeof *w);
@@ -244,7 +244,7 @@ static void keys_reply(struct sql_call *call, const char *question)
 
 void sql_show_keys(struct sql_call *call)
 {
-    keys_reply(call, sql_row_has(call, "LOCAL") ? NULL : "SHOW LOCAL KEYS");
+    keys_reply(call, sql_row_has(call, "LOCAL") ? nullptr : "SHOW LOCAL KEYS");
 }
 
 /* A repeated step passes on the secret that the leader has already. */
@@ -312,6 +312,6 @@ void sql_alter_keys(struct sql_call *call)
     }
     explicit_bzero(&w, sizeof w);
     if (!call->failed) {
-        keys_reply(call, is_local ? NULL : buf_cstr(&question));
+        keys_reply(call, is_local ? nullptr : buf_cstr(&question));
     }
 }

@@ -28,7 +28,7 @@ static const struct record_token *tokens_next(const struct control *control, siz
             return &r->token;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct record_token *tokens_find(const struct control *control, const char *id)
@@ -39,7 +39,7 @@ const struct record_token *tokens_find(const struct control *control, const char
             return t;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool tokens_find_key(const struct control *control, const char *id, uint8_t key[TLS_PSK_BYTES])

@@ -96,7 +96,7 @@ static bool match_account(const struct user_change *change, const struct user_it
     static const char *const operations[] = {"CREATE USER", "ALTER USER", "DROP USER",
                                              "RENAME USER"};
     const struct sql_account_name *who = &item->who;
-    bool there = state_user(state, who->name, who->host) != NULL;
+    bool there = state_user(state, who->name, who->host) != nullptr;
     bool taken = change->verb == USER_RENAME && state_user(state, item->to.name, item->to.host);
     if (change->verb == USER_GRANT ? there || item->has_secret
                                    : there == (change->verb != USER_CREATE) && !taken) {
@@ -368,10 +368,10 @@ static struct user_item *read_next_account(struct sql_call *call, struct user_ch
 {
     if (change->n == ITEMS_MAX) {
         sql_fail(call, ERROR_limit_exceeded, "more than %d accounts in one statement", ITEMS_MAX);
-        return NULL;
+        return nullptr;
     }
     struct user_item *item = &change->items[change->n++];
-    return sql_account(call, &item->who) ? item : NULL;
+    return sql_account(call, &item->who) ? item : nullptr;
 }
 
 /* ---- IDENTIFIED ... ---- */
@@ -460,7 +460,7 @@ static bool read_hash(struct sql_call *call, struct user_item *item)
 /* Reads ('password') after PASSWORD. */
 static bool read_password_call(struct sql_call *call, struct user_item *item)
 {
-    const char *password = sql_need_mark(call, "(") ? sql_take_string(call) : NULL;
+    const char *password = sql_need_mark(call, "(") ? sql_take_string(call) : nullptr;
     return password && sql_need_mark(call, ")") && set_new_password(call, item, password);
 }
 
@@ -591,7 +591,7 @@ static void read_accounts(struct sql_call *call, struct user_change *change)
 static void read_limit(struct sql_call *call, struct account_limit *limit)
 {
     const char *name = sql_take_public(call);
-    const char *file = name ? store_split_name(name, &limit->era) : NULL;
+    const char *file = name ? store_split_name(name, &limit->era) : nullptr;
     if (file && (!limit->era || !store_name_ok(file))) {
         sql_fail(call, ERROR_invalid_argument,
                  "UNTIL: invalid file; give it with its era, such as '1/mysql-bin.000007'");
@@ -771,7 +771,7 @@ void sql_grant(struct sql_call *call)
     sql_need_word(call, "TO");
     struct user_item *item;
     do {
-        item = call->failed ? NULL : read_next_account(call, &change);
+        item = call->failed ? nullptr : read_next_account(call, &change);
         /* MariaDB and old MySQL versions can make an account with GRANT */
         if (item && sql_take_word(call, "IDENTIFIED")) {
             read_identified(call, item);

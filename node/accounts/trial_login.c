@@ -47,7 +47,7 @@ static void trial_store(void *owner)
 {
     struct trial_login *r = owner;
     if (r->ended) {
-        r->ended(r->request, r->what, 0, NULL);
+        r->ended(r->request, r->what, 0, nullptr);
     } else if (r->build) {
         control_change(r->control, r->request, r->build, r->what, r->n);
     } else {
@@ -83,7 +83,7 @@ static void trial_lock_answered(void *owner, int status, const struct result *re
     if (status || !result->nrows) {
         reply_fail(&r->request->reply, ERROR_server_unproven, "%s does not report who holds a lock",
                    r->address);
-    } else if (result_value(result, 0, 0, NULL)) {
+    } else if (result_value(result, 0, 0, nullptr)) {
         reply_ok(&r->request->reply);
     } else {
         reply_fail(&r->request->reply, ERROR_other_server,
@@ -132,7 +132,7 @@ void sql_report_login_at(struct sql_call *call, const struct source_settings *se
                          const struct env_addr *addr, login_ended *ended, const void *what,
                          size_t n)
 {
-    sql_try_login(call, settings, addr, NULL, what, n);
+    sql_try_login(call, settings, addr, nullptr, what, n);
     call->control->accounts->trial_logins->ended = ended;
 }
 
@@ -141,12 +141,12 @@ void sql_find_lock(struct sql_call *call, const struct source_settings *settings
 {
     static const struct client_handler handler = {.ready = trial_ask_for_lock,
                                                   .failed = trial_failed};
-    trial_begin(call, &handler, settings, addr, NULL, lock, strlen(lock) + 1);
+    trial_begin(call, &handler, settings, addr, nullptr, lock, strlen(lock) + 1);
 }
 
 void sql_try_login_at(struct sql_call *call, const struct env_addr *addr)
 {
-    sql_try_login(call, &cluster_state(call->control->cluster)->source, addr, NULL, "", 1);
+    sql_try_login(call, &cluster_state(call->control->cluster)->source, addr, nullptr, "", 1);
 }
 
 void sql_stop_trial_logins(struct control *control)

@@ -161,7 +161,7 @@ static void quotas_expire(struct audit_trail *t)
                     q->lines - AUDIT_LINES_MAX, q->kind, q->account);
         }
         if (is_over) {
-            q->kind = NULL;
+            q->kind = nullptr;
             q->lines = 0;
         }
     }
@@ -416,8 +416,8 @@ void sql_show_audit(struct sql_call *call)
         snprintf(uid, sizeof uid, "%" PRIu32, by->uid);
         TABLE_ROW(table, note->number, first, AUDIT_KIND_NAMES[note->kind],
                   AUDIT_ORIGIN_NAMES[by->origin], by->account, by->address,
-                  by->has_uid ? uid : NULL, by->system_user[0] ? by->system_user : NULL, by->node,
-                  note->times, last, note->text);
+                  by->has_uid ? uid : nullptr, by->system_user[0] ? by->system_user : nullptr,
+                  by->node, note->times, last, note->text);
     }
     reply_rows(call->reply, table);
 }

@@ -146,7 +146,8 @@ struct config_key {
     uint16_t port; /* if it is not 0, the value is an address, and this is its default port */
 };
 
-#define MEMBER(field) NULL, false, offsetof(struct config, field), sizeof((struct config *)0)->field
+#define MEMBER(field) \
+    nullptr, false, offsetof(struct config, field), sizeof((struct config *)0)->field
 #define CALL(set) set, false, 0, 0, false, 0
 #define LIST(set) set, true, 0, 0, false, 0
 #define TEXT(field) MEMBER(field), false, 0

@@ -32,7 +32,7 @@ static void begin_requests(struct control *control)
 static void pass_has_ended(struct env_msg *msg)
 {
     struct control *control = CONTAINER_OF(msg, struct control, pass_msg);
-    msg->run = NULL;
+    msg->run = nullptr;
     control->requests_begun = 0;
     begin_requests(control);
 }
@@ -70,6 +70,6 @@ void control_submit(struct control *control, struct sql_request *request)
 int control_listen(struct env *loop, const struct config *config, struct serve **serve,
                    struct errmsg *em)
 {
-    return serve_listen(loop, config->has_mysql_listen ? &config->mysql_listen : NULL,
-                        config->socket[0] ? config->socket : NULL, serve, em);
+    return serve_listen(loop, config->has_mysql_listen ? &config->mysql_listen : nullptr,
+                        config->socket[0] ? config->socket : nullptr, serve, em);
 }

@@ -62,7 +62,7 @@ void control_reply(struct sql_request *request)
     } else {
         sql_statement_free(s);
     }
-    request->statement = NULL;
+    request->statement = nullptr;
     if (request->worker == request->control->loop) {
         /* Call done() at once. If it were posted as a message, the loop might end before the
          * message runs. */
@@ -123,7 +123,7 @@ static void end_change(struct control *control)
     if (change->request) {
         control_reply(change->request);
     }
-    control->change = NULL;
+    control->change = nullptr;
     free_change(change);
 }
 
@@ -214,7 +214,7 @@ static void begin_next_work(struct control *control);
 static void change_work_done(struct env_msg *msg)
 {
     struct control_change *change = CONTAINER_OF(msg, struct control_change, msg);
-    change->control->working = NULL;
+    change->control->working = nullptr;
     begin_next_work(change->control);
     if (change->request) {
         queue_change(change);
@@ -244,7 +244,7 @@ void control_change_after(struct control *control, struct sql_request *request, 
 {
     if (!control->thread) {
         if (env_spawn(control->loop, "work", &control->thread)) {
-            control->thread = NULL;
+            control->thread = nullptr;
             reply_error(&request->reply, 1135, "HY000",
                         "nothing was changed: cannot start a thread");
             control_reply(request);
@@ -270,7 +270,7 @@ static void close_change(struct control_change *change, bool is_proposed)
 {
     if (change) {
         control_reply_closing(change->request, is_proposed);
-        change->request = NULL;
+        change->request = nullptr;
     }
 }
 
@@ -284,6 +284,6 @@ void control_close_changes(struct control *control)
         /* env_join waits for the thread. The message of its change still comes back to the loop,
          * where change_work_done frees the change. */
         env_join(control->thread);
-        control->thread = NULL;
+        control->thread = nullptr;
     }
 }

@@ -42,13 +42,13 @@ void *fair_queue_pop(struct fair_queue *q)
 {
     struct fair_line *line = q->lines;
     if (!line) {
-        return NULL;
+        return nullptr;
     }
     struct fair_entry entry = *line->first;
     mem_free(line->first);
     line->first = entry.next;
     q->lines = line->next;
-    line->next = NULL;
+    line->next = nullptr;
     if (line->first) {
         *find_line(q, line->account) = line;
     } else {

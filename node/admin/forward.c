@@ -120,7 +120,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
      * it replied. Then this node waits until it knows the new leader. */
     bool moved = status == E_RESET && request->move.from;
     if (status == E_AGAIN || moved) {
-        e->request = NULL;
+        e->request = nullptr;
         end_forwarded(e);
         if (moved) {
             request->move.until = env_now(f->control->loop) + LEADER_MOVE_S * ENV_S;
@@ -185,7 +185,7 @@ void forward_close(struct forward *f)
     for (struct forwarded_request *e = f->requests, *next; e; e = next) {
         next = e->next;
         struct sql_request *request = e->request;
-        e->request = NULL;
+        e->request = nullptr;
         /* The leader has replied. Send the reply now, even if this node has not applied the entry
          * yet. */
         if (request && e->index) {

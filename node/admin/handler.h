@@ -105,7 +105,7 @@ bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em);
  * statement begins with (sql_row.words)? */
 static inline bool sql_row_has(const struct sql_call *call, const char *word)
 {
-    return strstr(call->row->words, word) != NULL;
+    return strstr(call->row->words, word) != nullptr;
 }
 /* Returns the names of the privileges that give these roles, for messages. An account needs only
  * one of them. */

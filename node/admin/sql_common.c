@@ -31,19 +31,19 @@ const char *sql_ask(struct sql_call *call, const char *name)
 {
     struct sql_statement *s = call->statement;
     const char *value = call->session->loop_values ? sql_vars_get(call->session->loop_values, name)
-                                                   : NULL;
+                                                   : nullptr;
     /* Only a statement on a worker can ask the loop for a value. A statement that already runs on
      * the loop may not use such a value. */
     if (!value && call->control) {
         sql_fail(call, ERROR_invalid_argument, "a constant value is expected here");
-        return NULL;
+        return nullptr;
     }
     if (!value && (call->asks || !call->failed)) {
         s->asks = s->asks ? s->asks : sql_vars_new();
-        if (sql_vars_set(s->asks, name, NULL)) {
+        if (sql_vars_set(s->asks, name, nullptr)) {
             sql_fail(call, ERROR_limit_exceeded,
                      "the statement uses too many variables and functions");
-            return NULL;
+            return nullptr;
         }
         call->asks = call->failed = true;
     }
@@ -85,7 +85,7 @@ bool sql_read_server_address(struct sql_call *call, struct env_addr *addr)
     const char *text = sql_take_public(call);
     *addr = (struct env_addr){};
     return text &&
-           ((!env_addr_parse(text, 3306, addr, NULL) && !addr->is_path && !strchr(text, ',')) ||
+           ((!env_addr_parse(text, 3306, addr, nullptr) && !addr->is_path && !strchr(text, ',')) ||
             sql_fail(call, ERROR_step_refused, "invalid address '%.64s'", text));
 }
 

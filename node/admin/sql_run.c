@@ -71,7 +71,7 @@ static const struct sql_row *find_statement_row(struct sql_call *call)
             return &rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct sql_call make_call(struct sql_statement *s, struct sql_session *session,
@@ -153,7 +153,7 @@ static enum sql_outcome hand_over_statement(struct sql_statement *s, bool goes_o
                                             struct sql_statement **statement)
 {
     if (!goes_on) {
-        reply->denied = reply_is_denial(reply) ? audit_trail_text_of(s) : NULL;
+        reply->denied = reply_is_denial(reply) ? audit_trail_text_of(s) : nullptr;
         sql_statement_free(s);
         return SQL_DONE;
     }
@@ -168,7 +168,7 @@ enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_se
                               struct sql_statement **statement)
 {
     reply_ok(reply);
-    *statement = NULL;
+    *statement = nullptr;
     session->wait_until = 0;
     if (n > SQL_TEXT_MAX) {
         reply_error(reply, 1153, "08S01",
@@ -190,17 +190,17 @@ enum sql_outcome sql_finish_on_worker(struct sql_session *session, struct reply 
     struct sql_call call = make_call(s, session, reply);
     bool goes_on = false;
     reply_ok(reply);
-    *statement = NULL;
-    from_loop->again = NULL;
+    *statement = nullptr;
+    from_loop->again = nullptr;
     if (from_loop->work) {
         from_loop->work->finish(from_loop->work, reply);
     } else if (ON_WHICH(s->row->where) == ON_BOTH) {
         sql_filter_rows(&call, from_loop->table);
-        from_loop->table = NULL;
+        from_loop->table = nullptr;
     } else {
         session->loop_values = from_loop->loop_values;
         goes_on = run_handler(&call);
-        session->loop_values = NULL;
+        session->loop_values = nullptr;
     }
     for (size_t i = 0; i < from_loop->warnings && !goes_on; i++) {
         reply_note(reply, from_loop->notes[i].level, from_loop->notes[i].code, "%s",
@@ -216,7 +216,7 @@ bool sql_find_marks(const struct sql_language *language, struct sql_session *ses
 {
     struct sql_statement s = {.language = language, .text = (char *)(uintptr_t)text, .n = n};
     reply_ok(reply);
-    *marks = NULL;
+    *marks = nullptr;
     *n_marks = 0;
     struct sql_call call = make_call(&s, session, reply);
     bool known = read_statement_tokens(session, &s, reply) &&
@@ -353,7 +353,7 @@ void sql_wait_stop(struct control *control)
     if (!w) {
         return;
     }
-    control->waiting = NULL;
+    control->waiting = nullptr;
     for (size_t i = 0; i < w->n; i++) {
         control_reply_closing(w->waiters[i].request, false);
     }
@@ -406,7 +406,7 @@ static void send_asked_values(struct sql_call *call)
         return;
     }
     if (env_now(call->control->loop) < s->again_at) {
-        wait_on_loop(call, NULL, s->again_at);
+        wait_on_loop(call, nullptr, s->again_at);
         return;
     }
     call->reply->loop_values = sql_vars_new();
@@ -465,7 +465,7 @@ void sql_run(struct control *control, struct sql_request *request)
     if (call.must_wait && !call.failed) {
         reply_free(&request->reply);
         reply_ok(&request->reply);
-        wait_on_loop(&call, NULL, env_now(control->loop) + LOOK_EVERY);
+        wait_on_loop(&call, nullptr, env_now(control->loop) + LOOK_EVERY);
     }
     if (!call.later) {
         control_reply(request);

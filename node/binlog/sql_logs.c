@@ -35,13 +35,13 @@ enum {
 static void put_added_gtids(struct table *table, const struct gtid_set *before,
                             const struct gtid_set *after)
 {
-    LOCAL_GTIDS(added) = after ? gtid_set_copy(after) : NULL;
+    LOCAL_GTIDS(added) = after ? gtid_set_copy(after) : nullptr;
     if (!added || (before && gtid_set_subtract(added, before))) {
-        table_text(table, NULL);
+        table_text(table, nullptr);
     } else {
         LOCAL_BUF(text, GTIDS_MAX);
         gtid_set_print(added, &text);
-        table_text(table, text.err ? NULL : buf_cstr(&text));
+        table_text(table, text.err ? nullptr : buf_cstr(&text));
     }
 }
 
@@ -109,18 +109,18 @@ void sql_show_logs(struct sql_call *call)
 {
     /* Another cluster that follows this node reads one era at a time, by the source's names. */
     log_listing_begin(call, list_readable_files)->only_newest_era =
-        sql_vars_get(call->session->vars, "holdfast_era") != NULL;
+        sql_vars_get(call->session->vars, "holdfast_era") != nullptr;
     sql_wants_current(call);
 }
 
 static void put_source(struct table *table, const struct log_listing *l, uint64_t id)
 {
-    const struct state_era *era = NULL;
+    const struct state_era *era = nullptr;
     for (size_t i = 0; i < l->n_eras; i++) {
         era = l->eras[i].id == id ? &l->eras[i] : era;
     }
     if (!era) {
-        table_text(table, NULL);
+        table_text(table, nullptr);
     } else if (era->origin.uuid[0]) {
         table_text(table, era->origin.uuid);
     } else {
@@ -136,22 +136,22 @@ static void list_all_eras(struct reply_work *work, struct reply *reply)
     struct table *table = table_for(ANSWER_LOG);
     struct filelist_walk w;
     struct filelist_states states;
-    struct gtid_set *before = NULL, *after;
+    struct gtid_set *before = nullptr, *after;
     filelist_walk_begin(&w, l->files, 0);
     filelist_states_begin(&states, l->files, 0);
-    (void)filelist_states_next(&states, &before, NULL);
+    (void)filelist_states_next(&states, &before, nullptr);
     while (filelist_walk_next(&w)) {
         bool last = w.file.at + 1 == filelist_count(l->files);
         TABLE_ROW(table, w.file.era, w.file.name, log_listing_size(l, &w.file),
                   LOG_STATE_NAMES[last ? LOG_IS_WRITTEN : states_of_places[w.file.place]]);
         put_source(table, l, w.file.era);
-        (void)filelist_states_next(&states, &after, NULL);
+        (void)filelist_states_next(&states, &after, nullptr);
         if (last && l->executed) {
             after = gtid_set_copy(l->executed);
         }
         /* Remove the pseudo-GTIDs with server id 0. They stand for transactions that a new MariaDB
          * source has applied but never logged (see gtid_unlogged_marks). */
-        gtid_set_free(after ? gtid_unlogged_take(after) : NULL);
+        gtid_set_free(after ? gtid_unlogged_take(after) : nullptr);
         put_added_gtids(table, before, after);
         gtid_set_free(before);
         before = after;
@@ -165,7 +165,7 @@ void sql_show_all_logs(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
     struct log_listing *l = log_listing_begin(call, list_all_eras);
-    l->executed = state->executed ? gtid_set_copy(state->executed) : NULL;
+    l->executed = state->executed ? gtid_set_copy(state->executed) : nullptr;
     l->eras = mem_dup(state->eras, state->n_eras * sizeof *state->eras);
     l->n_eras = state->n_eras;
 }
@@ -174,7 +174,7 @@ void sql_show_purged(struct sql_call *call)
 {
     const struct state *state = cluster_state(call->control->cluster);
     struct errmsg em;
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     LOCAL_BUF(text, ENTRY_MAX);
     if (state_file(state) &&
         filelist_before(state->files, filelist_after_gap(state->files), &before, &em)) {
@@ -195,11 +195,11 @@ void sql_show_purged(struct sql_call *call)
 /* Reads SINCE 'time', if that comes next. */
 static bool take_since(struct sql_call *call, uint32_t *since)
 {
-    const char *text = sql_take_word(call, "SINCE") ? sql_take_public(call) : NULL;
+    const char *text = sql_take_word(call, "SINCE") ? sql_take_public(call) : nullptr;
     if (text && !sql_read_time(text, since)) {
         sql_error(call, 1292, "22007", "Incorrect datetime value: '%.64s'", text);
     }
-    return text != NULL;
+    return text != nullptr;
 }
 
 static int search_gtid_text(struct store_sub *files, const char *text, struct search_place *place,
@@ -215,7 +215,7 @@ void sql_show_start(struct sql_call *call)
     struct store_sub *files = call->session->files;
     struct search_place place;
     struct errmsg em = {""};
-    const char *gtids = NULL, *file = NULL;
+    const char *gtids = nullptr, *file = nullptr;
     uint64_t position = 0;
     uint32_t since = 0;
     bool at_end = false;
@@ -277,7 +277,7 @@ struct event_listing {
 static void put_event(struct event_listing *l, const struct iterator_event *ev)
 {
     struct event_header h;
-    if (event_header_read(ev->bytes, ev->n, &h, NULL)) {
+    if (event_header_read(ev->bytes, ev->n, &h, nullptr)) {
         return; /* cannot happen: the iterator has already read this header */
     }
     buf_reset(&l->info);
@@ -376,9 +376,9 @@ static int open_file(struct event_listing *l, const char *file, uint64_t positio
     struct store_sub *sub = l->call->session->files;
     struct search_place end;
     struct filelist_file oldest;
-    if (!file && !search_end(sub, &end, NULL)) {
+    if (!file && !search_end(sub, &end, nullptr)) {
         filelist_get(sub->fileset->files, filelist_first_local(sub->fileset->files), &oldest);
-        file = oldest.era == end.era ? oldest.name : NULL;
+        file = oldest.era == end.era ? oldest.name : nullptr;
     }
     return iterator_open_position(sub, 0, file, position, &l->iterator, em);
 }
@@ -414,7 +414,7 @@ void sql_show_events(struct sql_call *call)
 {
     struct event_listing l = {.call = call};
     uint64_t position = EVENT_MAGIC_SIZE;
-    const char *file = sql_take_word(call, "IN") ? sql_take_public(call) : NULL;
+    const char *file = sql_take_word(call, "IN") ? sql_take_public(call) : nullptr;
     if (sql_take_word(call, "FROM") && sql_read_number(call, &position) &&
         position < EVENT_MAGIC_SIZE) {
         position = EVENT_MAGIC_SIZE; /* servers accept a position below 4, too */

@@ -139,7 +139,7 @@ static void file_verified(void *owner, const struct verify_result *result)
 static void finish_verify(struct verify_run *run)
 {
     struct sql_request *request = run->request;
-    run->control->log_checks->running = NULL;
+    run->control->log_checks->running = nullptr;
     free_verify_run(run);
     control_reply(request);
 }
@@ -148,7 +148,7 @@ static void all_verified(void *owner)
 {
     struct verify_run *run = owner;
     reply_rows(&run->request->reply, run->table);
-    run->table = NULL;
+    run->table = nullptr;
     finish_verify(run);
 }
 
@@ -177,8 +177,8 @@ void sql_verify_stop(struct control *control)
         return;
     }
     struct sql_request *request = run->request;
-    control->log_checks->running = NULL;
-    run->request = NULL;
+    control->log_checks->running = nullptr;
+    run->request = nullptr;
     if (run->verify) {
         verify_stop(run->verify);
         free_verify_run(run);
@@ -221,8 +221,8 @@ void sql_check_logs(struct sql_call *call)
     if (sql_take_word(call, "ERA")) {
         sql_read_number(call, &era);
     }
-    const char *from = sql_take_word(call, "FROM") ? sql_take_string(call) : NULL;
-    const char *to = sql_take_word(call, "TO") ? sql_take_string(call) : NULL;
+    const char *from = sql_take_word(call, "FROM") ? sql_take_string(call) : nullptr;
+    const char *to = sql_take_word(call, "TO") ? sql_take_string(call) : nullptr;
     if (sql_take_word(call, "RATE")) {
         sql_read_number(call, &rate);
     }

@@ -17,11 +17,11 @@ enum { PIPE_BYTES_MAX = 1 << 20 }; /* the most that a pipe holds, with Linux's d
 bool child_find_program(const char *name, char *path, size_t size)
 {
     ssize_t n = readlink("/proc/self/exe", path, size - strlen(name) - 1);
-    char *slash = n > 0 ? memrchr(path, '/', (size_t)n) : NULL;
+    char *slash = n > 0 ? memrchr(path, '/', (size_t)n) : nullptr;
     if (slash) {
         memcpy(slash + 1, name, strlen(name) + 1);
     }
-    return slash != NULL;
+    return slash != nullptr;
 }
 
 bool child_start(struct child *child, const char *const *argv, char **environment)

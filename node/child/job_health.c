@@ -80,7 +80,7 @@ static struct job *job_find(const struct job_health *h, enum job_kind kind, uint
             return &h->jobs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct job *job_find_or_add(struct job_health *h, enum job_kind kind, uint32_t server_id)

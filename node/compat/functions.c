@@ -33,7 +33,7 @@ struct function {
 
 FUNCTION(unix_timestamp, sql_value_number((int64_t)(env_wall(call->env) / 1000000)))
 FUNCTION(version, sql_value_text(sql_version(call->session->view)))
-FUNCTION(database, sql_value_text(call->session->db[0] ? call->session->db : NULL))
+FUNCTION(database, sql_value_text(call->session->db[0] ? call->session->db : nullptr))
 FUNCTION(user,
          (struct sql_value){.text = mem_printf("%s@%s", call->session->user, call->session->host)})
 FUNCTION(current_user, (struct sql_value){.text = mem_printf("%s@%s", call->session->user,
@@ -96,14 +96,14 @@ static void function_concat(struct sql_call *call, struct sql_value *value)
 static bool read_date_or_time(const char *text, bool *has_date, int64_t *seconds)
 {
     struct tm tm = {};
-    const char *end = text ? strptime(text, "%Y-%m-%d %H:%M:%S", &tm) : NULL;
-    *has_date = end != NULL;
+    const char *end = text ? strptime(text, "%Y-%m-%d %H:%M:%S", &tm) : nullptr;
+    *has_date = end != nullptr;
     if (text && !end) {
         tm = (struct tm){.tm_mday = 1, .tm_year = 70};
         end = strptime(text, "%H:%M:%S", &tm);
     }
     *seconds = end ? (int64_t)timegm(&tm) : 0;
-    return end != NULL;
+    return end != nullptr;
 }
 
 static void function_timediff(struct sql_call *call, struct sql_value *value)
@@ -135,11 +135,11 @@ static void function_time_to_sec(struct sql_call *call, struct sql_value *value)
 static bool read_two_sets(struct sql_call *call, struct gtid_set **a, struct gtid_set **b)
 {
     struct gtid_set **sets[2] = {a, b};
-    *a = *b = NULL;
+    *a = *b = nullptr;
     for (size_t i = 0; i < 2; i++) {
         *sets[i] = gtid_set_new(FLAVOUR_MYSQL);
         if (call->args[i].text &&
-            gtid_set_parse(*sets[i], call->args[i].text, strlen(call->args[i].text), NULL)) {
+            gtid_set_parse(*sets[i], call->args[i].text, strlen(call->args[i].text), nullptr)) {
             sql_error(call, 1772, "HY000", "Malformed GTID set specification '%.200s'.",
                       call->args[i].text);
         }
@@ -149,8 +149,8 @@ static bool read_two_sets(struct sql_call *call, struct gtid_set **a, struct gti
 
 static void function_gtid_subtract(struct sql_call *call, struct sql_value *value)
 {
-    LOCAL_GTIDS(a) = NULL;
-    LOCAL_GTIDS(b) = NULL;
+    LOCAL_GTIDS(a) = nullptr;
+    LOCAL_GTIDS(b) = nullptr;
     if (read_two_sets(call, &a, &b)) {
         LOCAL_BUF(text, GTID_RESULT_MAX);
         gtid_set_subtract(a, b);
@@ -161,8 +161,8 @@ static void function_gtid_subtract(struct sql_call *call, struct sql_value *valu
 
 static void function_gtid_subset(struct sql_call *call, struct sql_value *value)
 {
-    LOCAL_GTIDS(a) = NULL;
-    LOCAL_GTIDS(b) = NULL;
+    LOCAL_GTIDS(a) = nullptr;
+    LOCAL_GTIDS(b) = nullptr;
     if (read_two_sets(call, &a, &b)) {
         *value = sql_value_number(gtid_set_subset(a, b));
     }
@@ -178,7 +178,7 @@ static void function_binlog_gtid_pos(struct sql_call *call, struct sql_value *va
         return;
     }
     uint64_t position = (uint64_t)sql_value_int(&call->args[1]);
-    LOCAL_GTIDS(set) = NULL;
+    LOCAL_GTIDS(set) = nullptr;
     struct errmsg em = {""};
     int rv = ITERATOR_NOT_YET;
     if (call->session->files && sql_is_mariadb(call)) {
@@ -217,7 +217,7 @@ static bool may_wait(struct sql_call *call, const struct sql_value *seconds, boo
     struct sql_session *session = call->session;
     uint64_t now = env_now(session->env);
     if (!session->wait_until) {
-        double s = seconds && seconds->text ? strtod(seconds->text, NULL) : -1;
+        double s = seconds && seconds->text ? strtod(seconds->text, nullptr) : -1;
         bool endless = s < 0 || (s == 0 && zero_is_endless) || !(s < LONGEST);
         session->wait_until = now + (endless ? LONGEST * ENV_S : (uint64_t)(s * 1e6) * 1000);
     }
@@ -229,7 +229,7 @@ static bool may_wait(struct sql_call *call, const struct sql_value *seconds, boo
 static bool choose_missing(struct gtid_set *set, const char *held, struct gtid *gtid)
 {
     LOCAL_GTIDS(has) = gtid_set_new(gtid_set_flavour(set));
-    if (!gtid_set_parse(has, held, strlen(held), NULL)) {
+    if (!gtid_set_parse(has, held, strlen(held), nullptr)) {
         /* If the set has the other flavour, none of its GTIDs is held. */
         (void)gtid_set_subtract(set, has);
     }
@@ -242,17 +242,17 @@ static void wait_for_gtids(struct sql_call *call, enum flavour flavour, int64_t 
                            struct sql_value *value)
 {
     const struct sql_value *args = call->args;
-    const char *held = args[0].text ? sql_ask(call, SQL_HELD) : NULL;
+    const char *held = args[0].text ? sql_ask(call, SQL_HELD) : nullptr;
     if (!held) {
         return;
     }
     LOCAL_GTIDS(set) = gtid_set_new(flavour);
     struct gtid awaited;
-    if (gtid_set_parse(set, args[0].text, strlen(args[0].text), NULL)) {
+    if (gtid_set_parse(set, args[0].text, strlen(args[0].text), nullptr)) {
         sql_error(call, 1772, "HY000", "Malformed GTID set specification '%.200s'.", args[0].text);
     } else if (!choose_missing(set, held, &awaited)) {
         *value = sql_value_number(0);
-    } else if (may_wait(call, call->n_args > 1 ? &args[1] : NULL, flavour == FLAVOUR_MYSQL)) {
+    } else if (may_wait(call, call->n_args > 1 ? &args[1] : nullptr, flavour == FLAVOUR_MYSQL)) {
         call->statement->awaited = awaited;
         call->asks = call->failed = true;
     } else {

@@ -240,7 +240,7 @@ static void put_columns(const struct status_pass *p, const struct replica_facts 
     column_text(p, BOTH, "Source_SSL_Key", set->ssl_key);
     /* It is not known here how far the source is ahead of what it has sent. So 0 only means that
      * the stream is open. */
-    column_text(p, BOTH, "#Seconds_Behind_Source", s->phase == SOURCE_STREAMING ? "0" : NULL);
+    column_text(p, BOTH, "#Seconds_Behind_Source", s->phase == SOURCE_STREAMING ? "0" : nullptr);
     column_text(p, BOTH, "Source_SSL_Verify_Server_Cert", verify);
     column_number(p, BOTH, "!Last_IO_Errno",
                   s->error_code ? s->error_code
@@ -303,7 +303,7 @@ static bool check_connection_name(struct sql_call *call, const char *name)
 
 void sql_show_replica_status(struct sql_call *call)
 {
-    const char *name = sql_match(call, "FOR CHANNEL") ? sql_take_string(call) : NULL;
+    const char *name = sql_match(call, "FOR CHANNEL") ? sql_take_string(call) : nullptr;
     if (sql_expect_end(call) && check_connection_name(call, name)) {
         reply_replica_status(call);
     }
@@ -330,7 +330,7 @@ void sql_show_named_slave(struct sql_call *call)
 {
     const char *name = sql_peek(call)->kind == TOKEN_STRING && check_is_mariadb(call)
                            ? sql_take_string(call)
-                           : NULL;
+                           : nullptr;
     if ((name || sql_syntax(call)) && sql_need_word(call, "STATUS") && sql_expect_end(call) &&
         check_connection_name(call, name)) {
         reply_replica_status(call);

@@ -39,7 +39,7 @@ static char *select_column_name(struct sql_call *call, size_t first)
     }
     if (as) {
         sql_syntax(call);
-        return NULL;
+        return nullptr;
     }
     return from == last && from->kind == TOKEN_STRING
                ? mem_str(from->text)
@@ -54,7 +54,7 @@ static bool read_select_column(struct sql_call *call, struct select_list *list)
     }
     list->values = mem_grow(list->values, n + 1, sizeof *list->values);
     struct sql_value *value = &list->values[n];
-    char *name = sql_expr(call, value) ? select_column_name(call, first) : NULL;
+    char *name = sql_expr(call, value) ? select_column_name(call, first) : nullptr;
     if (!name) {
         sql_value_free(value);
         return false;
@@ -91,7 +91,7 @@ static const struct sql_token *find_from_schema(const struct sql_call *call)
             return t;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Does the SELECT describe the server that gets it, and not the users' tables? That is so for the

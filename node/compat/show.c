@@ -13,7 +13,7 @@
 /* SHOW WARNINGS lists errors, too. */
 void sql_show_warnings(struct sql_call *call)
 {
-    const char *level = sql_row_has(call, "ERRORS") ? "Error" : NULL;
+    const char *level = sql_row_has(call, "ERRORS") ? "Error" : nullptr;
     const struct sql_session *session = call->session;
     uint64_t from, count;
     sql_read_range(call, &from, &count);
@@ -99,7 +99,7 @@ void sql_show_log_status(struct sql_call *call)
             gtid_set_print(state->executed, &gtids);
         }
         sql_wants_current(call);
-        reply_log_status(call, file ? file->name : NULL, state->boundary, buf_cstr(&gtids));
+        reply_log_status(call, file ? file->name : nullptr, state->boundary, buf_cstr(&gtids));
     }
 }
 
@@ -158,9 +158,9 @@ static void put_dump_process(void *arg, const struct serve_replica *replica)
                         : mariadb
                             ? "Master has sent all binlog to slave; waiting for more updates"
                             : "Source has sent all binlog to replica; waiting for more updates";
-    put_process(l, replica->connection_id, replica->user, replica->peer, NULL,
+    put_process(l, replica->connection_id, replica->user, replica->peer, nullptr,
                 replica->gtid && !mariadb ? "Binlog Dump GTID" : "Binlog Dump", replica->since_wall,
-                state, NULL);
+                state, nullptr);
 }
 
 static void put_session_process(void *arg, const struct serve_session *session)
@@ -171,8 +171,8 @@ static void put_session_process(void *arg, const struct serve_session *session)
         (!l->all && strcmp(session->user, own->user) != 0)) {
         return;
     }
-    put_process(l, session->connection_id, session->user, session->peer, NULL, "Sleep",
-                session->since_wall, "", NULL);
+    put_process(l, session->connection_id, session->user, session->peer, nullptr, "Sleep",
+                session->since_wall, "", nullptr);
 }
 
 void sql_show_processlist(struct sql_call *call)
@@ -189,7 +189,7 @@ void sql_show_processlist(struct sql_call *call)
     serve_each_replica(call->control->serve, put_dump_process, &l);
     serve_each_session(call->control->serve, put_session_process, &l);
     put_process(&l, session->connection_id, session->user, session->host,
-                session->db[0] ? session->db : NULL, "Query", l.now, "starting",
+                session->db[0] ? session->db : nullptr, "Query", l.now, "starting",
                 full ? "SHOW FULL PROCESSLIST" : "SHOW PROCESSLIST");
     reply_rows(call->reply, l.table);
 }

@@ -35,7 +35,7 @@ static bool contains_all_before(const struct gtid_set *before, const struct gtid
     if (gtid_set_flavour(start) == FLAVOUR_MYSQL) {
         return gtid_set_subset(before, start);
     }
-    while (gtid_set_next(before, &at, &pair, NULL)) {
+    while (gtid_set_next(before, &at, &pair, nullptr)) {
         if (!gtid_set_newest(start, pair.domain, &newest) || newest.gno < pair.gno) {
             return false;
         }
@@ -48,10 +48,10 @@ static bool contains_all_before(const struct gtid_set *before, const struct gtid
 static size_t era_for_gtids(const struct state *state, const struct gtid_set *start)
 {
     for (size_t i = state->n_eras; i > 1; i--) {
-        LOCAL_GTIDS(before) = NULL;
+        LOCAL_GTIDS(before) = nullptr;
         size_t at;
         bool it = first_file_of_era(state, i - 1, &at) &&
-                  !filelist_before(state->files, at, &before, NULL) && before &&
+                  !filelist_before(state->files, at, &before, nullptr) && before &&
                   contains_all_before(before, start);
         if (it) {
             return i - 1;
@@ -69,7 +69,7 @@ static size_t first_era_for_start(const struct state *state, const char *start)
     }
     LOCAL_GTIDS(set) = gtid_set_new(state->executed ? gtid_set_flavour(state->executed)
                                                     : FLAVOUR_MYSQL);
-    if (!gtid_set_parse(set, start, strlen(start), NULL) && !gtid_set_is_empty(set)) {
+    if (!gtid_set_parse(set, start, strlen(start), nullptr) && !gtid_set_is_empty(set)) {
         i = era_for_gtids(state, set);
     }
     return i;
@@ -83,7 +83,7 @@ static bool split_position(const char *at, char *name, size_t size, uint64_t *po
     }
     memcpy(name, at, (size_t)(colon - at));
     name[colon - at] = 0;
-    *position = strtoull(colon + 1, NULL, 10);
+    *position = strtoull(colon + 1, nullptr, 10);
     return true;
 }
 
@@ -91,12 +91,12 @@ static bool split_position(const char *at, char *name, size_t size, uint64_t *po
  * in it that has something it lacks. */
 static bool is_era_without_transactions(const struct state *state, size_t i)
 {
-    LOCAL_GTIDS(before) = NULL;
-    LOCAL_GTIDS(after) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
+    LOCAL_GTIDS(after) = nullptr;
     size_t at, next;
     return first_file_of_era(state, i, &at) && first_file_of_era(state, i + 1, &next) &&
-           !filelist_before(state->files, at, &before, NULL) &&
-           !filelist_before(state->files, next, &after, NULL) && before && after &&
+           !filelist_before(state->files, at, &before, nullptr) &&
+           !filelist_before(state->files, next, &after, nullptr) && before && after &&
            gtid_set_equal(before, after);
 }
 
@@ -130,7 +130,7 @@ const struct state_era *upstream_era(const struct state *state, const struct ups
      * asker's newest file, the index of that era. n_eras: there is no such era. */
     size_t same = state->n_eras, at;
     if (!state->n_eras) {
-        return NULL;
+        return nullptr;
     }
     if (!a->origin || !a->at || !split_position(a->at, name, sizeof name, &position)) {
         return &state->eras[state->n_eras - 1];

@@ -94,7 +94,8 @@ static bool read_newest_checksum(const struct sql_call *call, enum event_checksu
                                     &iterator, &em);
     if (!rv) {
         rv = iterator_next(iterator, &event, &em);
-        const struct event_format *format = rv > 0 ? iterator_format(iterator, &bytes, &n) : NULL;
+        const struct event_format *format = rv > 0 ? iterator_format(iterator, &bytes, &n)
+                                                   : nullptr;
         if (format) {
             *checksum = format->checksum;
         }
@@ -191,12 +192,12 @@ static void get_unlogged(const struct sql_call *call, struct buf *out)
 {
     const struct state *state = cluster_state(call->control->cluster);
     const char *era = sql_vars_get(call->session->vars, "holdfast_era");
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     size_t at;
     if (state->imported) {
         gtid_set_print(state->imported, out);
-    } else if (era && filelist_find_era(state->files, strtoull(era, NULL, 10), &at) &&
-               !filelist_before(state->files, at, &before, NULL) && before) {
+    } else if (era && filelist_find_era(state->files, strtoull(era, nullptr, 10), &at) &&
+               !filelist_before(state->files, at, &before, nullptr) && before) {
         LOCAL_GTIDS(marks) = gtid_unlogged_take(before);
         if (marks) {
             gtid_set_print(marks, out);
@@ -216,9 +217,9 @@ static void get_position(const struct sql_call *call, struct buf *out)
 static void get_purged(const struct sql_call *call, struct buf *out)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     if (state_file(state) &&
-        filelist_before(state->files, filelist_after_gap(state->files), &before, NULL) == 0 &&
+        filelist_before(state->files, filelist_after_gap(state->files), &before, nullptr) == 0 &&
         before) {
         gtid_set_print(before, out);
     }
@@ -254,14 +255,14 @@ static const struct sql_variable variables[] = {
     SOURCE(binlog_annotate_row_events, MARIADB, SWITCH, FIXED, "ON"),
     GET(binlog_checksum, ANY, TEXT, get_checksum),
     SOURCE(binlog_format, ANY, TEXT, FIXED, "ROW"),
-    SOURCE(binlog_legacy_event_pos, MARIADB, SWITCH, FIXED, NULL),
-    SOURCE(binlog_row_event_max_size, ANY, NUMBER, FIXED, NULL),
+    SOURCE(binlog_legacy_event_pos, MARIADB, SWITCH, FIXED, nullptr),
+    SOURCE(binlog_row_event_max_size, ANY, NUMBER, FIXED, nullptr),
     SOURCE(binlog_row_image, ANY, TEXT, FIXED, "FULL"),
     SOURCE(binlog_row_metadata, ANY, TEXT, FIXED, "MINIMAL"),
     SOURCE(binlog_row_value_options, MYSQL, TEXT, FIXED, ""),
-    SOURCE(binlog_rows_query_log_events, MYSQL, SWITCH, FIXED, NULL),
-    SOURCE(binlog_transaction_compression, MYSQL, SWITCH, FIXED, NULL),
-    SOURCE(binlog_transaction_compression_level_zstd, MYSQL, NUMBER, FIXED, NULL),
+    SOURCE(binlog_rows_query_log_events, MYSQL, SWITCH, FIXED, nullptr),
+    SOURCE(binlog_transaction_compression, MYSQL, SWITCH, FIXED, nullptr),
+    SOURCE(binlog_transaction_compression_level_zstd, MYSQL, NUMBER, FIXED, nullptr),
     CONST(character_set_client, ANY, TEXT, SETTABLE, "utf8mb4"),
     CONST(character_set_connection, ANY, TEXT, SETTABLE, "utf8mb4"),
     CONST(character_set_database, ANY, TEXT, SETTABLE, "utf8mb4"),
@@ -276,7 +277,7 @@ static const struct sql_variable variables[] = {
     CONST(default_storage_engine, ANY, TEXT, SETTABLE, "InnoDB"),
     SOURCE(enforce_gtid_consistency, MYSQL, TEXT, FIXED, "ON"),
     CONST(error_count, ANY, NUMBER, FIXED, "0"),
-    SOURCE(explicit_defaults_for_timestamp, ANY, SWITCH, SETTABLE, NULL),
+    SOURCE(explicit_defaults_for_timestamp, ANY, SWITCH, SETTABLE, nullptr),
     CONST(foreign_key_checks, ANY, SWITCH, SETTABLE, "ON"),
     CONST(group_concat_max_len, ANY, NUMBER, SETTABLE, "1024"),
     ASK(gtid_binlog_pos, MARIADB, TEXT, get_position),
@@ -308,9 +309,9 @@ static const struct sql_variable variables[] = {
     CONST(license, ANY, TEXT, FIXED, "MIT"),
     CONST(lock_wait_timeout, ANY, NUMBER, SETTABLE, "86400"),
     CONST(log_bin, ANY, SWITCH, FIXED, "ON"),
-    SOURCE(log_bin_compress, MARIADB, SWITCH, FIXED, NULL),
-    SOURCE(log_bin_compress_min_len, MARIADB, NUMBER, FIXED, NULL),
-    SOURCE(log_bin_use_v1_row_events, MYSQL, SWITCH, FIXED, NULL),
+    SOURCE(log_bin_compress, MARIADB, SWITCH, FIXED, nullptr),
+    SOURCE(log_bin_compress_min_len, MARIADB, NUMBER, FIXED, nullptr),
+    SOURCE(log_bin_use_v1_row_events, MYSQL, SWITCH, FIXED, nullptr),
     CONST(log_replica_updates, MYSQL, SWITCH, FIXED, "ON"),
     CONST(log_slave_updates, ANY, SWITCH, FIXED, "ON"),
     SOURCE(lower_case_table_names, ANY, NUMBER, FIXED, "0"),
@@ -381,7 +382,7 @@ static bool variable_exists(const struct sql_call *call, const struct sql_variab
     return variable->source == SOURCE_VARIABLE_COUNT ||
            variable->source == SOURCE_VARIABLE_sql_mode ||
            (source_variables_known(&view->records) ? source_value(call, variable->source)
-                                                   : variable->constant) != NULL;
+                                                   : variable->constant) != nullptr;
 }
 
 const struct sql_variable *sql_variable_find(const struct sql_call *call, const char *name)
@@ -391,7 +392,7 @@ const struct sql_variable *sql_variable_find(const struct sql_call *call, const 
             return &variables[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool sql_variable_find_fixed(const char *name)
@@ -416,7 +417,7 @@ static void ask_for_all_variables(struct sql_call *call)
         const struct sql_token *token = &call->tokens->tokens[i];
         const struct sql_variable *variable = token->kind == TOKEN_SYSTEM
                                                   ? sql_variable_find(call, token->text)
-                                                  : NULL;
+                                                  : nullptr;
         if (variable && variable->asked) {
             sql_ask(call, variable->name);
         }
@@ -437,7 +438,7 @@ static char *variable_text(struct sql_call *call, const struct sql_variable *var
 {
     const char *told = variable->source < SOURCE_VARIABLE_COUNT
                            ? source_value(call, variable->source)
-                           : NULL;
+                           : nullptr;
     if (told || variable->constant) {
         return mem_str(told ? told : variable->constant);
     }
@@ -467,7 +468,7 @@ char *sql_variable_tell(struct sql_call *call, const char *name)
     return strcmp(name, SQL_HELD) == 0      ? get_text(call, get_held)
            : strcmp(name, SQL_LOG_END) == 0 ? get_text(call, get_log_end)
            : variable                       ? variable_text(call, variable)
-                                            : NULL;
+                                            : nullptr;
 }
 
 void sql_show_variables(struct sql_call *call)
@@ -479,7 +480,8 @@ void sql_show_variables(struct sql_call *call)
     bool wanted[N_VARIABLES];
     for (size_t i = 0; i < N_VARIABLES; i++) {
         wanted[i] = variable_exists(call, &variables[i]) &&
-                    (filter.uses_value || sql_filter_match(call, &filter, variables[i].name, NULL));
+                    (filter.uses_value ||
+                     sql_filter_match(call, &filter, variables[i].name, nullptr));
     }
     for (size_t i = 0; i < N_VARIABLES; i++) {
         if (wanted[i] && variables[i].asked) {
@@ -491,7 +493,7 @@ void sql_show_variables(struct sql_call *call)
     }
     struct table *table = table_for(ANSWER_VARIABLE);
     for (size_t i = 0; i < N_VARIABLES; i++) {
-        char *value = wanted[i] ? variable_text(call, &variables[i]) : NULL;
+        char *value = wanted[i] ? variable_text(call, &variables[i]) : nullptr;
         if (wanted[i] &&
             (!filter.uses_value || sql_filter_match(call, &filter, variables[i].name, value))) {
             TABLE_ROW(table, variables[i].name, value);

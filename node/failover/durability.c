@@ -190,7 +190,7 @@ const char *durability_refusal(struct control *control)
         return SYNC_REASON_TEXTS[SYNCS_NOT_MANAGED];
     }
     durability_tend(control); /* the setting may have been off for less than one tick */
-    return NULL;
+    return nullptr;
 }
 
 struct durability_report durability_get_report(const struct control *control)

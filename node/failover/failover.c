@@ -121,9 +121,9 @@ static const struct failover_obstacle OBSTACLES[] = {
     [BLOCKER_CHANGE] = {"a source change is in progress", "Wait. To see its progress", "holdfast history"},
     [BLOCKER_NOT_FOLLOWING] = {"the cluster does not follow a source", "Protect the source", PROTECT_COMMAND},
     [BLOCKER_ADDRESS_LIST] = {"the cluster does not follow exactly one address", "Protect the source under one address", PROTECT_COMMAND},
-    [BLOCKER_GATE] = {NULL, "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
-    [BLOCKER_FENCE] = {NULL, CORRECT_ACTION, PROTECT_COMMAND},
-    [BLOCKER_PROFILE] = {NULL, "", NULL}, /* the action is the remedy of the check */
+    [BLOCKER_GATE] = {nullptr, "Install the gate; this prints the command for the database hosts", MANAGE_COMMAND},
+    [BLOCKER_FENCE] = {nullptr, CORRECT_ACTION, PROTECT_COMMAND},
+    [BLOCKER_PROFILE] = {nullptr, "", nullptr}, /* the action is the remedy of the check */
 };
 /* clang-format on */
 
@@ -183,7 +183,7 @@ static struct failover_obstacle failover_unproved(struct failover *f, struct bes
     if (job_find_trouble(f->control->job_health, JOB_KIND_CHECK, &check)) {
         snprintf(f->obstacle, sizeof f->obstacle, "the leader cannot %s: %s", check.purpose,
                  check.error);
-        return (struct failover_obstacle){f->obstacle, check.action, NULL};
+        return (struct failover_obstacle){f->obstacle, check.action, nullptr};
     }
     failover_get_voters(f, &voters);
     *best = reach_find_best(f, &voters);
@@ -426,7 +426,7 @@ static void failover_end_expired_pause(struct failover *f)
     if (until && env_wall(f->loop) / 1000000 >= until && env_now(f->loop) >= f->end_pause_at) {
         env_log(f->loop, ENV_INFO, "failover: the pause has expired");
         entry_put_setting(&entry, SETTINGS_TABLE[SETTING_ID_paused_until].name, "");
-        cluster_propose(f->cluster, &entry, NULL, NULL);
+        cluster_propose(f->cluster, &entry, nullptr, nullptr);
         f->end_pause_at = env_now(f->loop) + PAUSE_RETRY_S * ENV_S;
     }
 }
@@ -510,11 +510,11 @@ struct failover *failover_new(struct control *control)
 void failover_stop(struct failover *f)
 {
     f->ticking = false;
-    source_set_fence(f->source, NULL, NULL);
+    source_set_fence(f->source, nullptr, nullptr);
     env_timer_close(&f->tick);
     silence_stop(f);
     gtid_set_free(f->watchdog.executed);
-    f->watchdog.executed = NULL;
+    f->watchdog.executed = nullptr;
     gtid_set_free(f->fallback.suspected_at);
-    f->fallback.suspected_at = NULL;
+    f->fallback.suspected_at = nullptr;
 }

@@ -186,7 +186,7 @@ static inline const struct state *failover_state(const struct failover *f)
 
 static inline bool failover_has_account(const struct failover *f)
 {
-    return servers_account(failover_state(f)) != NULL;
+    return servers_account(failover_state(f)) != nullptr;
 }
 
 static inline enum mode failover_mode(const struct failover *f)

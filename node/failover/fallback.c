@@ -40,7 +40,7 @@ static void fallback_watch(struct failover *f)
     if (!cluster_leading(f->cluster) || failover_mode(f) != MODE_MANAGED ||
         !state_managed_obstacle(state).text[0]) {
         gtid_set_free(f->fallback.suspected_at);
-        f->fallback.suspected_at = NULL;
+        f->fallback.suspected_at = nullptr;
     } else if (!f->fallback.suspected_at) {
         f->fallback.suspected_at = gtid_set_copy(state->executed);
     }

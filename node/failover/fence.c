@@ -218,11 +218,11 @@ static struct record_fence fence_judge(const struct failover *f)
             ? "the cluster went through --force-new-cluster, and may be missing acknowledged "
               "commits"
         : state_alarm_open(state, ALARM_LOSS_WINDOW)  ? "a loss window was open"
-        : servers_source_has_barrier(state)           ? NULL
+        : servers_source_has_barrier(state)           ? nullptr
         : monitor_get_proof(f->monitor).returns_early ? "a probe had returned before its ACK"
         : fence_was_passed(f) ? "it had confirmed a commit that the cluster is missing"
         : state_alarm_open(state, ALARM_OTHER_CLIENT) ? "it had another semi-sync replica"
-                                                      : NULL;
+                                                      : nullptr;
     if (why) {
         snprintf(r.no_failover, sizeof r.no_failover, "%s", why);
         snprintf(r.no_rewind, sizeof r.no_rewind, "%s", why);

@@ -23,7 +23,7 @@ static const struct {
     const char *word; /* the first argument; NULL: there is none */
     unsigned timeout_s;
     const char *success;
-} CALLS[] = {[HOOK_ANNOUNCE] = {NULL, 30, "announced the new source"},
+} CALLS[] = {[HOOK_ANNOUNCE] = {nullptr, 30, "announced the new source"},
              [HOOK_HOLD] = {"hold", 5, "held the clients"},
              [HOOK_RELEASE] = {"release", 5, "released the clients"}};
 
@@ -55,7 +55,7 @@ static void hook_ended(struct hooks *h, struct hook *hook, bool ok)
     } else if (ok) {
         entry_put_source_change(&entry, &(struct entry_source_change){.verb = SOURCE_CHANGE_TOLD,
                                                                       .with.number = hook->change});
-        cluster_propose(control->cluster, &entry, NULL, NULL);
+        cluster_propose(control->cluster, &entry, nullptr, nullptr);
     }
 }
 
@@ -64,8 +64,8 @@ static void hook_start(struct hooks *h, struct hook *hook, enum hook_call call,
 {
     char number[24], from[MEMBER_ADDRESS_SIZE], to[MEMBER_ADDRESS_SIZE];
     const char *program = hook_program(h, hook);
-    const char *const plain[] = {program, number, from, to, NULL};
-    const char *const with_word[] = {program, CALLS[call].word, number, from, to, NULL};
+    const char *const plain[] = {program, number, from, to, nullptr};
+    const char *const with_word[] = {program, CALLS[call].word, number, from, to, nullptr};
     snprintf(number, sizeof number, "%" PRIu64, change->number);
     source_change_address(change->from_host, change->from_port, from);
     source_change_address(change->to_host, change->to_port, to);

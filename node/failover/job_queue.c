@@ -139,7 +139,7 @@ static enum failover_job choose_rejoin(struct failover *f, struct lane *lane,
                                        char address[MEMBER_ADDRESS_SIZE])
 {
     struct job_health *health = f->control->job_health;
-    const struct record_server *s, *next = NULL;
+    const struct record_server *s, *next = nullptr;
     uint32_t after = f->last_rejoin_id + 1;
     for (size_t at = 0; (s = servers_next(failover_state(f), &at));) {
         if (rejoin_is_running(f, s->server_id)) {
@@ -293,7 +293,7 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
         lease->expiries += lease->expiries < LEASE_DOUBLINGS;
         env_log(f->loop, ENV_WARN, "failover: killing the job: %s", lease->ending);
     }
-    return lease->ending != NULL;
+    return lease->ending != nullptr;
 }
 
 bool job_queue_cannot_reopen(const struct failover *f)

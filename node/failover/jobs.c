@@ -62,7 +62,7 @@ static bool add_login(struct jobs *j, struct command_line *line,
                       const struct source_settings *login, struct buf *variable)
 {
     char password[SOURCE_PASSWORD_SIZE] = "";
-    if (source_password(login, cluster_seal_key(j->control->cluster), password, NULL)) {
+    if (source_password(login, cluster_seal_key(j->control->cluster), password, nullptr)) {
         return false;
     }
     buf_printf(variable, "HOLDFAST_DB_PASSWORD=%s", password);
@@ -104,7 +104,8 @@ static void put_known_hosts(const struct control *control, enum failover_job job
         const struct sighting *seen = roster_sighting(control, server->server_id);
         struct env_addr addr;
         if (seen->ip[0] && (is_urgent || seen->state != REPLICATION_UNREACHABLE) &&
-            !env_addr_parse(server->address, 0, &addr, NULL) && strcmp(addr.host, seen->ip) != 0) {
+            !env_addr_parse(server->address, 0, &addr, nullptr) &&
+            strcmp(addr.host, seen->ip) != 0) {
             buf_printf(variable, " %s=%s", addr.host, seen->ip);
         }
     }
@@ -113,7 +114,7 @@ static void put_known_hosts(const struct control *control, enum failover_job job
     source_get_status(control->source, &link);
     const char *ip = is_urgent || link.phase == SOURCE_STREAMING
                          ? env_find_host(control->loop, &link.addr)
-                         : NULL;
+                         : nullptr;
     if (ip) {
         buf_printf(variable, " %s=%s", link.addr.host, ip);
     }
@@ -152,7 +153,7 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
     if (job == JOB_SWITCHOVER || job == JOB_DRY_SWITCHOVER) {
         add_switchover_options(&line, failover_switchover(j->control->failover), wait);
     }
-    line.words[line.n] = NULL;
+    line.words[line.n] = nullptr;
     LOCAL_BUF(hosts, SERVERS_MAX * 2 * MEMBER_ADDRESS_SIZE);
     buf_str(&hosts, KNOWN_HOSTS_VARIABLE "=");
     if (job != JOB_WATCH_REPLICAS) { /* that job finds these addresses */
@@ -163,7 +164,7 @@ static bool start_runner(struct jobs *j, struct child *runner, enum failover_job
     /* without HOME and the other HOLDFAST_..., so that no options of a person apply */
     char *environment[] = {(char *)(uintptr_t)buf_cstr(&password),
                            (char *)(uintptr_t)buf_cstr(&hosts), quick_lookups,
-                           j->break_at[0] ? j->break_at : NULL, NULL};
+                           j->break_at[0] ? j->break_at : nullptr, nullptr};
     bool started = child_start(runner, line.words, environment);
     runner->quiet = job == JOB_CHECK || job == JOB_VERIFY; /* the latter may print rows */
     runner->is_brief = !runner->quiet && job != JOB_WATCH_REPLICAS;
@@ -228,7 +229,7 @@ static void tend_replica_watch(struct jobs *j)
     const struct state *state = cluster_state(j->control->cluster);
     bool is_wanted = servers_account(state) && state->has_source;
     if (child_supervise(watch, j->control->job_health, JOB_KIND_REPLICA_WATCH, is_wanted)) {
-        (void)start_runner(j, watch, JOB_WATCH_REPLICAS, NULL, 0);
+        (void)start_runner(j, watch, JOB_WATCH_REPLICAS, nullptr, 0);
     }
 }
 

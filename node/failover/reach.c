@@ -91,7 +91,7 @@ const char *failover_missed_candidate(const struct failover *f, uint64_t node_id
             return c.server->address;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool reach_is_blind(const struct failover *f)

@@ -77,7 +77,7 @@ bool silence_process_has_ended(const struct failover *f)
 
 unsigned silence_flap_factor(const struct failover *f)
 {
-    return failover_count_recent(f, NULL) >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
+    return failover_count_recent(f, nullptr) >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
 }
 
 uint64_t silence_length(const struct failover *f)
@@ -142,7 +142,7 @@ static bool committed_end_matters(const struct failover *f)
 static const char *status_value(const struct result *r, const char *name)
 {
     for (size_t i = 0; r->ncols == 2 && i < r->nrows; i++) {
-        const char *found = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        const char *found = result_value(r, i, 0, nullptr), *value = result_value(r, i, 1, nullptr);
         if (found && value && !strcasecmp(found, name)) {
             return value;
         }
@@ -160,10 +160,11 @@ static void ping_answered(void *owner, int status, const struct result *r)
     }
     struct committed_end end = {
         .asked_at = p->asked_at,
-        .offset = strtoull(status_value(r, "Binlog_snapshot_position"), NULL, 10),
-        .waiting = strtoull(status_value(r, "Rpl_semi_sync_master_wait_sessions"), NULL, 10),
-        .no_tx = strtoull(status_value(r, "Rpl_semi_sync_master_no_tx"), NULL, 10)};
-    end.confirmed = end.no_tx + strtoull(status_value(r, "Rpl_semi_sync_master_yes_tx"), NULL, 10);
+        .offset = strtoull(status_value(r, "Binlog_snapshot_position"), nullptr, 10),
+        .waiting = strtoull(status_value(r, "Rpl_semi_sync_master_wait_sessions"), nullptr, 10),
+        .no_tx = strtoull(status_value(r, "Rpl_semi_sync_master_no_tx"), nullptr, 10)};
+    end.confirmed = end.no_tx +
+                    strtoull(status_value(r, "Rpl_semi_sync_master_yes_tx"), nullptr, 10);
     snprintf(end.file, sizeof end.file, "%s", status_value(r, "Binlog_snapshot_file"));
     end.first_confirmed = f->committed_end.asked_at > f->watchdog.progress_at
                               ? f->committed_end.first_confirmed
@@ -314,7 +315,7 @@ void silence_settings_changed(struct failover *f)
 {
     const struct state *state = failover_state(f);
     const struct source_change *h = source_change_owns_source(state) ? source_change_newest(state)
-                                                                     : NULL;
+                                                                     : nullptr;
     struct env_addr address = {};
     if (silence_is_watched(f) && h) {
         snprintf(address.host, sizeof address.host, "%s", h->from_host);
@@ -326,7 +327,7 @@ void silence_settings_changed(struct failover *f)
         f->link_counts_from = env_now(f->loop);
     }
     f->heard_at = silence_heard_at(f);
-    f->was_changing = h != NULL;
+    f->was_changing = h != nullptr;
     f->decision_asked_at = h ? f->decision_asked_at : 0;
     if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
         ping_close(f, f->ping);

@@ -243,7 +243,7 @@ void sql_check_server(struct sql_call *call)
     } else if (!account) {
         sql_fail(call, ERROR_no_failover_account, "the cluster has no failover account");
     } else if (!is_source &&
-               (!server.address[0] || env_addr_parse(server.address, 0, &addr, NULL))) {
+               (!server.address[0] || env_addr_parse(server.address, 0, &addr, nullptr))) {
         sql_fail(
             call, ERROR_unknown_server,
             "the cluster knows no server with the server_id %" PRIu32
@@ -251,7 +251,7 @@ void sql_check_server(struct sql_call *call)
             server_id);
     } else {
         struct source_settings login = servers_login(state, account);
-        sql_find_lock(call, &login, is_source ? NULL : &addr, lock);
+        sql_find_lock(call, &login, is_source ? nullptr : &addr, lock);
     }
 }
 
@@ -419,7 +419,7 @@ static bool build_write_alarm(const struct control *control, const struct server
     if (!servers_forbids_writes(state, &s) || !state->executed) {
         return reply_fail(reply, ERROR_step_refused, "this server may accept writes");
     }
-    if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, NULL) &&
+    if (!gtid_parse(&gtid, gtid_set_flavour(state->executed), change->gtid, nullptr) &&
         gtid_set_contains(state->executed, &gtid)) {
         return reply_fail(reply, ERROR_step_refused, "the cluster holds this transaction");
     }

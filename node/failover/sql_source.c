@@ -70,7 +70,7 @@ static bool read_number_option(struct sql_call *call, const char *option, unsign
                                unsigned long *n)
 {
     const struct sql_token *token = sql_peek(call);
-    char *end = NULL;
+    char *end = nullptr;
     if (token->kind != TOKEN_NUMBER && token->kind != TOKEN_STRING) {
         return sql_syntax(call);
     }
@@ -249,11 +249,11 @@ struct source_option {
 static const struct source_option options[] = {
     {"SOURCE_HOST", option_host, GIVEN_HOST, MEMBER(host), false},
     {"SOURCE_PORT", option_port, GIVEN_PORT, MEMBER(port), false},
-    {"SOURCE_USER", NULL, GIVEN_USER, MEMBER(user), false},
-    {"SOURCE_PASSWORD", NULL, GIVEN_PASSWORD, MEMBER(password), false},
-    {"SOURCE_SSL_CA", NULL, GIVEN_SSL_CA, MEMBER(ssl_ca), true},
-    {"SOURCE_SSL_CERT", NULL, GIVEN_SSL_CERT, MEMBER(ssl_cert), true},
-    {"SOURCE_SSL_KEY", NULL, GIVEN_SSL_KEY, MEMBER(ssl_key), true},
+    {"SOURCE_USER", nullptr, GIVEN_USER, MEMBER(user), false},
+    {"SOURCE_PASSWORD", nullptr, GIVEN_PASSWORD, MEMBER(password), false},
+    {"SOURCE_SSL_CA", nullptr, GIVEN_SSL_CA, MEMBER(ssl_ca), true},
+    {"SOURCE_SSL_CERT", nullptr, GIVEN_SSL_CERT, MEMBER(ssl_cert), true},
+    {"SOURCE_SSL_KEY", nullptr, GIVEN_SSL_KEY, MEMBER(ssl_key), true},
     {"SOURCE_SSL_VERIFY_SERVER_CERT", option_ssl_verify, 0, 0, 0, false},
     {"SOURCE_COMPRESSION", option_compression, GIVEN_COMPRESSION, MEMBER(compression), false},
     {"SOURCE_COMPRESSION_ALGORITHMS", option_compression, GIVEN_COMPRESSION, MEMBER(compression),
@@ -336,7 +336,7 @@ static struct source_settings default_settings(const struct control *control)
 static const struct source_settings *current_settings(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
-    return state->has_source && state->source.host[0] ? &state->source : NULL;
+    return state->has_source && state->source.host[0] ? &state->source : nullptr;
 }
 
 /* If a CA is given without a TLS mode, the source's certificate must be signed by this CA. MySQL
@@ -483,7 +483,7 @@ void sql_change_source(struct sql_call *call)
         change.given == GIVEN_ACKNOWLEDGE) {
         sql_propose(call, build_change, &change, sizeof change);
     } else if (apply_source_change(call->control, &change, call->reply, &next)) {
-        sql_try_login(call, &next, NULL, build_change, &change, sizeof change);
+        sql_try_login(call, &next, nullptr, build_change, &change, sizeof change);
     }
     explicit_bzero(&next, sizeof next);
     explicit_bzero(&change, sizeof change);

@@ -75,7 +75,7 @@ void sql_show_source_changes(struct sql_call *call)
         TABLE_6(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
                 h->stops_old ? "yes" : "no", h->tables, h->from_id, h->to_id);
         uint64_t ms;
-        table_text(table, h->cause[0] ? h->cause : NULL);
+        table_text(table, h->cause[0] ? h->cause : nullptr);
         bool is_known = source_change_down_ms(h, &ms);
         table_number_if(table, is_known, ms);
     }

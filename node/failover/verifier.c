@@ -138,7 +138,7 @@ void sql_report_verification(struct sql_call *call)
     struct control *control = call->control;
     struct verifier *v = &control->failover->verifier;
     const char *address = sql_take_string(call);
-    const char *error = address && sql_take_word(call, "FAILED") ? sql_take_string(call) : NULL;
+    const char *error = address && sql_take_word(call, "FAILED") ? sql_take_string(call) : nullptr;
     if (!sql_expect_end(call)) {
         return;
     }

@@ -322,7 +322,7 @@ static void watchdog_remember(struct failover *f, const struct decision *d)
     if (d->is_known && d->cause >= CAUSE_VOLUME) {
         w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
     } else if (!is_changing && (d->is_known || has_expired)) {
-        watchdog_calm(f, d->reason != NULL);
+        watchdog_calm(f, d->reason != nullptr);
     } else if (!is_changing) {
         w->confirmed_at = 0;
     }
@@ -414,7 +414,7 @@ const char *watchdog_doubt(const struct failover *f)
     bool is_unproved = watchdog_is_spent(f) || f->watchdog.down_at > f->watchdog.progress_at;
     return watchdog_probes(f) && is_unproved
                ? "no commit has been acknowledged since writes were down"
-               : NULL;
+               : nullptr;
 }
 
 static void reports_were_sent(void *failover)

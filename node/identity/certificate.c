@@ -81,7 +81,7 @@ static int read_pair(struct env *env, const struct config *config, const char *n
 {
     LOCAL_STR(path) = mem_printf("%s/%s", config->data_dir, name);
     int rv = config->mysql_ssl_cert[0] ? E_NOTFOUND : env_read_file(env, path, text, em);
-    const char *end = rv ? NULL : strstr(buf_cstr(text), KEY_BEGINS);
+    const char *end = rv ? nullptr : strstr(buf_cstr(text), KEY_BEGINS);
     *cert_len = end ? (size_t)(end - buf_cstr(text)) + strlen(KEY_BEGINS) : 0;
     return rv == E_NOTFOUND ? 0
            : rv || end      ? rv
@@ -124,7 +124,7 @@ static int open_rotation(struct env *env, const struct config *config, struct ce
         rv = rv ? rv : env_unlink(env, path, em);
     }
     rv = rv ? rv : read_pair(env, config, NEXT_FILE, &next, &n, em);
-    c->next = !rv && n ? mem_printf("%.*s", (int)n, buf_cstr(&next)) : NULL;
+    c->next = !rv && n ? mem_printf("%.*s", (int)n, buf_cstr(&next)) : nullptr;
     return rv;
 }
 
@@ -146,8 +146,8 @@ static int open_certificate(struct env *loop, const struct config *config, struc
     struct buf texts[PEM_FILES], *cert = &texts[PEM_CERT], *key = &texts[PEM_KEY];
     certificate_find_paths(config, &paths);
     int rv = pem_read_file(loop, config->mysql_ssl_ca, &texts[PEM_CA], em);
-    int rv_cert = pem_read_file(loop, paths.cert, cert, rv ? NULL : em);
-    int rv_key = pem_read_file(loop, paths.key, key, rv || rv_cert ? NULL : em);
+    int rv_cert = pem_read_file(loop, paths.cert, cert, rv ? nullptr : em);
+    int rv_key = pem_read_file(loop, paths.key, key, rv || rv_cert ? nullptr : em);
     if (!rv && paths.own && (rv_cert == E_NOTFOUND || rv_key == E_NOTFOUND)) {
         rv = make_self_signed(loop, config, cert, key, em);
     } else if (!rv) {

@@ -100,19 +100,20 @@ static const char *find_identity_value(const char *text, const char *name, char 
 {
     size_t n = strlen(name);
     for (const char *line = text; line && *line;
-         line = strchr(line, '\n') ? strchr(line, '\n') + 1 : NULL) {
+         line = strchr(line, '\n') ? strchr(line, '\n') + 1 : nullptr) {
         if (!strncmp(line, name, n) && line[n] == '=') {
             snprintf(value, size, "%.*s", (int)strcspn(line + n + 1, "\n"), line + n + 1);
             return value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t find_identity_number(const char *text, const char *name, int base)
 {
     char value[64];
-    return find_identity_value(text, name, value, sizeof value) ? strtoull(value, NULL, base) : 0;
+    return find_identity_value(text, name, value, sizeof value) ? strtoull(value, nullptr, base)
+                                                                : 0;
 }
 
 static bool is_checksum_valid(const char *text)
@@ -136,7 +137,7 @@ static int parse_identity(const char *path, const char *text, struct identity *i
     if (!find_identity_value(text, "format", value, sizeof value)) {
         return identity_damaged(path, "it has no format line", em);
     }
-    if (strtoul(value, NULL, 10) > IDENTITY_FORMAT) {
+    if (strtoul(value, nullptr, 10) > IDENTITY_FORMAT) {
         return err_set(
             em, E_VERSION,
             "%s: the data directory was written by a newer version of holdfastd; install that one",

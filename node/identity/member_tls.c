@@ -75,7 +75,7 @@ static int use_member_secret(const struct config *config, struct member_keys *ke
     memcpy(keys->seal_key.other_bytes, other.bytes, sizeof other.bytes);
     if (!rv && !config->raft_ssl_cert[0]) {
         keys->tls.server = tls_members_ctx(true, psks, em);
-        keys->tls.client = keys->tls.server ? tls_members_ctx(false, psks, em) : NULL;
+        keys->tls.client = keys->tls.server ? tls_members_ctx(false, psks, em) : nullptr;
         rv = keys->tls.client ? 0 : E_TLS;
     }
     OPENSSL_cleanse(psks, sizeof psks);
@@ -98,7 +98,7 @@ static int open_member_certificates(struct env *env, const struct config *config
     if (!rv) {
         struct tls_files files = pem_files(texts);
         tls->server = tls_server_ctx(&files, em);
-        tls->client = tls->server ? tls_client_ctx(TLS_VERIFY_CA, &files, em) : NULL;
+        tls->client = tls->server ? tls_client_ctx(TLS_VERIFY_CA, &files, em) : nullptr;
         rv = tls->client ? 0
                          : err_wrap(em, E_TLS, "[raft] %s, %s, %s", paths[0], paths[1], paths[2]);
     }

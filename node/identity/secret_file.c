@@ -84,7 +84,7 @@ static int check_is_own(const struct config *config, const uint16_t ports[CLUSTE
                                     config->path);
     glob_t found = {};
     int rv = 0;
-    (void)glob(pattern, 0, NULL, &found);
+    (void)glob(pattern, 0, nullptr, &found);
     for (size_t i = 0; !rv && i < found.gl_pathc; i++) {
         if (is_of_other_cluster(found.gl_pathv[i], config, ports)) {
             rv = err_set(em, E_INVALID,

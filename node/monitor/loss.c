@@ -67,7 +67,7 @@ void loss_print_held(char *text, size_t size, const struct gtid_set *held, const
         LOCAL_STR(first) = mem_printf("%s:1", source_uuid);
         LOCAL_GTIDS(source) = gtid_set_new(FLAVOUR_MYSQL);
         LOCAL_GTIDS(own) = gtid_set_copy(held);
-        if (!gtid_set_parse(source, first, strlen(first), NULL) &&
+        if (!gtid_set_parse(source, first, strlen(first), nullptr) &&
             !gtid_set_keep_related(own, source) && !gtid_set_is_empty(own)) {
             buf_reset(&b);
             buf_str(&b, OTHERS_OMITTED);
@@ -90,17 +90,17 @@ static struct gtid_set *gtids_between(const char *from, const struct gtid_set *t
     bool is_partial = omits_others(from);
     from += is_partial ? strlen(OTHERS_OMITTED) : 0;
     size_t n = strlen(from);
-    *before = NULL;
+    *before = nullptr;
     if (!to || (n >= 3 && !strcmp(from + n - 3, "..."))) {
-        return NULL;
+        return nullptr;
     }
     struct gtid_set *between = gtid_set_copy(to);
     *before = gtid_set_new(gtid_set_flavour(to));
-    if (gtid_set_parse(*before, from, n, NULL) ||
+    if (gtid_set_parse(*before, from, n, nullptr) ||
         (is_partial && gtid_set_keep_related(between, *before)) ||
         gtid_set_subtract(between, *before)) {
         gtid_set_free(between);
-        return NULL;
+        return nullptr;
     }
     return between;
 }

@@ -152,7 +152,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     if (answering) {
         m->abandoned += m->abandoned < CHECK_DOUBLINGS;
         m->check_after = env_now(m->loop) + (ENV_S << m->abandoned);
-        setting_checks_answer(&m->running, E_TIMEOUT, NULL);
+        setting_checks_answer(&m->running, E_TIMEOUT, nullptr);
         monitor_next_step(m);
         return;
     }
@@ -344,7 +344,7 @@ static void monitor_gather_facts(struct monitor *m, struct gathered_facts *g)
                                       .quorum = g->quorum,
                                       .is_released = quorum_knows_release(m->cluster),
                                       .formed = cluster_formed(m->cluster),
-                                      .joining = joining ? g->address : NULL,
+                                      .joining = joining ? g->address : nullptr,
                                       .needs_replacement = cluster_needs_replacement(m->cluster),
                                       .leaderless_since = cluster_leaderless_since(m->cluster),
                                       .state = cluster_state(m->cluster),
@@ -428,7 +428,7 @@ void monitor_settings_changed(struct monitor *m)
 
 void monitor_credential_changed(struct monitor *m)
 {
-    m->has_new_grants = m->client != NULL;
+    m->has_new_grants = m->client != nullptr;
     m->retry_at = m->check_at = m->lock.open_at = 0;
     monitor_next_step(m);
 }
@@ -447,7 +447,7 @@ struct monitor *monitor_new(struct env *loop, struct cluster *cluster, struct so
 void monitor_stop(struct monitor *m)
 {
     m->stopped = true;
-    feeds_watch(source_feeds(m->source), NULL, NULL);
+    feeds_watch(source_feeds(m->source), nullptr, nullptr);
     env_timer_close(&m->tick);
     client_end(&m->client);
     client_end(&m->probe.client);

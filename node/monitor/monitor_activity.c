@@ -23,7 +23,7 @@ enum {
 static uint64_t number_named(const struct result *r, const char *name)
 {
     const char *value = source_variables_answered(r, name);
-    return value ? strtoull(value, NULL, 10) : 0;
+    return value ? strtoull(value, nullptr, 10) : 0;
 }
 
 void monitor_note_counters(struct monitor *m, const struct result *r)
@@ -34,7 +34,7 @@ void monitor_note_counters(struct monitor *m, const struct result *r)
                            ? number_named(r, "Binlog_commits")
                            : number_named(r, "Binlog_cache_use") +
                                  number_named(r, "Binlog_stmt_cache_use");
-    l->is_node = strstr(client_server(m->client)->version, "-holdfast") != NULL;
+    l->is_node = strstr(client_server(m->client)->version, "-holdfast") != nullptr;
     uint64_t refusals = number_named(r, "Connection_errors_max_connections");
     uint64_t writes = number_named(r, "Com_insert") + number_named(r, "Com_update") +
                       number_named(r, "Com_delete");

@@ -167,7 +167,7 @@ void monitor_remember_held(struct monitor *m)
 {
     const struct gtid_set *now = cluster_state(m->cluster)->executed;
     gtid_set_free(m->held);
-    m->held = now && gtid_set_intervals(now) <= KEPT_INTERVALS ? gtid_set_copy(now) : NULL;
+    m->held = now && gtid_set_intervals(now) <= KEPT_INTERVALS ? gtid_set_copy(now) : nullptr;
 }
 
 void monitor_end_stale_window(struct monitor *m)
@@ -243,7 +243,7 @@ static void note_moving_in(struct monitor *m, bool ours)
 void monitor_forget_window_target(struct monitor *m)
 {
     gtid_set_free(m->window_target);
-    m->window_target = NULL;
+    m->window_target = nullptr;
 }
 
 static void note_all_protected(struct monitor *m)
@@ -297,7 +297,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
         .read_only = m->last.read_only,
         .has_barrier = monitor_has_proven_barrier(m),
         .awaits_proof = monitor_awaits_proof(m),
-        .open = open != NULL,
+        .open = open != nullptr,
         .caught_up = caught_up && !monitor_returns_early(m) && !m->last.logs_nothing};
     /* Skip the sample while a proposed entry may still open or close a loss window. Never skip the
      * first one: later counters are compared with it, so a commit without an ACK could be missed.

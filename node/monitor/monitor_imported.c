@@ -15,7 +15,7 @@
 
 static bool is_value(const struct result *r, size_t row, const char *wanted)
 {
-    const char *value = row < r->nrows ? result_value(r, row, 0, NULL) : NULL;
+    const char *value = row < r->nrows ? result_value(r, row, 0, nullptr) : nullptr;
     return value && !strcmp(value, wanted);
 }
 
@@ -41,7 +41,7 @@ static void purged_answered(void *owner, int status, const struct result *r)
     const struct state_era *era = state_era(state);
     bool is_source = !status && era && state->executed && r->ncols > 1 &&
                      is_value(r, 0, era->origin.uuid);
-    const char *text = is_source ? result_value(r, 0, 1, NULL) : NULL;
+    const char *text = is_source ? result_value(r, 0, 1, nullptr) : nullptr;
     uint32_t crc = text ? crc32c_of((uint32_t)era->id, text, strlen(text)) : 0;
     if (text && crc != m->purged_held_crc && m->client && client_idle(m->client)) {
         gtid_set_free(m->purged);

@@ -84,7 +84,7 @@ static void probe_remember_held(struct monitor *m)
 {
     const struct gtid_set *held = cluster_state(m->cluster)->executed;
     gtid_set_free(m->probe.proved_held);
-    m->probe.proved_held = held ? gtid_set_copy(held) : NULL;
+    m->probe.proved_held = held ? gtid_set_copy(held) : nullptr;
 }
 
 static void probe_note_good(struct monitor *m)
@@ -162,7 +162,7 @@ static const char *probe_find_obstacle(const struct monitor *m)
     /* The verdict is "no" already, and a probe would only add an unprotected transaction. */
     const struct state *state = cluster_state(m->cluster);
     bool has_barrier = barrier_may_be_armed(servers_barrier(state, servers_source_id(state)));
-    return m->counters.known && !m->counters.on && !has_barrier ? "semi-sync is off" : NULL;
+    return m->counters.known && !m->counters.on && !has_barrier ? "semi-sync is off" : nullptr;
 }
 
 /* ---- the statements ---- */

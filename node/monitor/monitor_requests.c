@@ -23,7 +23,7 @@ bool monitor_has_requests(const struct monitor *m, enum monitor_question questio
     while (r && !(r->question == question && r->state & states)) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 void monitor_mark_sent(struct monitor *m, enum monitor_question question)
@@ -67,7 +67,7 @@ static void release_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     monitor_answer_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_SENT,
-                            &(struct monitor_answer){.error = status ? r->message : NULL});
+                            &(struct monitor_answer){.error = status ? r->message : nullptr});
 }
 
 void monitor_switch_semi_sync_off(struct monitor *m)
@@ -87,9 +87,9 @@ void monitor_switch_semi_sync_off(struct monitor *m)
 struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text)
 {
     struct gtid_set *set = gtid_set_new(flavour);
-    if (!text || gtid_set_parse(set, text, strlen(text), NULL)) {
+    if (!text || gtid_set_parse(set, text, strlen(text), nullptr)) {
         gtid_set_free(set);
-        return NULL;
+        return nullptr;
     }
     return set;
 }
@@ -98,20 +98,21 @@ static void gtid_request_answered(void *owner, int status, const struct result *
 {
     struct monitor *m = owner;
     struct dialect dialect = client_dialect(m->client);
-    const char *value = status || !r->nrows ? NULL : result_value(r, 0, 1, NULL);
+    const char *value = status || !r->nrows ? nullptr : result_value(r, 0, 1, nullptr);
     const char *second = value ? value : "";
     LOCAL_GTIDS(has) = status || !r->nrows
-                           ? NULL
-                           : monitor_parse_gtids(dialect.flavour, result_value(r, 0, 0, NULL));
+                           ? nullptr
+                           : monitor_parse_gtids(dialect.flavour, result_value(r, 0, 0, nullptr));
     LOCAL_GTIDS(more) = dialect.has_gtid_domains ? monitor_parse_gtids(dialect.flavour, second)
                                                  : gtid_set_of_owned(second);
     if (!has || !more || (dialect.has_gtid_sets && gtid_set_union(has, more))) {
         monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT,
                               "the source did not report which transactions it has");
     } else {
-        monitor_answer_requests(m, MONITOR_GTIDS, REQUEST_SENT,
-                                &(struct monitor_answer){
-                                    .has = has, .applied = dialect.has_gtid_domains ? more : NULL});
+        monitor_answer_requests(
+            m, MONITOR_GTIDS, REQUEST_SENT,
+            &(struct monitor_answer){.has = has,
+                                     .applied = dialect.has_gtid_domains ? more : nullptr});
     }
     /* The GTID query took the place of this second's query for the counters, so send that one
      * now. */

@@ -36,7 +36,7 @@ static uint32_t checksum_of_values(const struct result *r)
 {
     uint32_t crc = 0;
     for (size_t row = 0; row < r->nrows; row++) {
-        const char *value = result_value(r, row, 1, NULL);
+        const char *value = result_value(r, row, 1, nullptr);
         crc = value ? crc32c_of(crc, value, strlen(value) + 1) : crc;
     }
     return crc;
@@ -55,10 +55,10 @@ void monitor_store_variables(struct monitor *m, const struct result *r)
 static void variables_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    const char *interval = status ? NULL
+    const char *interval = status ? nullptr
                                   : source_variables_answered(r, "innodb_flush_log_at_timeout");
     if (interval) {
-        m->redo_interval_s = strtoull(interval, NULL, 10);
+        m->redo_interval_s = strtoull(interval, nullptr, 10);
     }
     if (!status && checksum_of_values(r) != m->variables_crc) {
         m->variables_crc = checksum_of_values(r);
@@ -83,7 +83,7 @@ static void old_dump_ended(void *owner, int status, const struct result *r)
 
 uint64_t monitor_count_old_dumps(struct monitor *m, int status, const struct result *r)
 {
-    const char *list = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    const char *list = !status && r->nrows ? result_value(r, 0, 0, nullptr) : nullptr;
     uint64_t id, newest = 0;
     m->old_dumps = 0;
     for (char *end; list && (id = strtoull(list, &end, 10)); list = end) {
@@ -141,7 +141,7 @@ static void source_gtids_answered(void *owner, int status, const struct result *
 {
     struct monitor *m = owner;
     const struct gtid_set *held = cluster_state(m->cluster)->executed;
-    const char *text = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    const char *text = !status && r->nrows ? result_value(r, 0, 0, nullptr) : nullptr;
     bool caught_up = !text; /* without GTIDs, the source's semi-sync status has to suffice */
     if (text && held) {
         m->window_target = m->window_target ? m->window_target

@@ -95,9 +95,9 @@ static void sessions_query(struct monitor *m, const char *sql, client_answer *an
 static void holder_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
-    const char *id = !status && r->nrows ? result_value(r, 0, 0, NULL) : NULL;
+    const char *id = !status && r->nrows ? result_value(r, 0, 0, nullptr) : nullptr;
     m->sessions.waits_since = 0;
-    m->sessions.holder_id = id ? strtoull(id, NULL, 10) : 0;
+    m->sessions.holder_id = id ? strtoull(id, nullptr, 10) : 0;
 }
 
 static void sessions_answered(void *owner, int status, const struct result *r)

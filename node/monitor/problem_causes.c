@@ -154,7 +154,7 @@ static bool selector_matches(const struct selector *s, const struct problem *p)
         return false;
     }
     const char *blank = strchr(p->subject, ' ');
-    const struct check_row *check = blank ? check_find(blank + 1) : NULL;
+    const struct check_row *check = blank ? check_find(blank + 1) : nullptr;
     return (!s->check || check == s->check) &&
            (!s->dangers ||
             (check && (check_has(check, s->dangers, CHECK_DELAYS) ||

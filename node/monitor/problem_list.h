@@ -55,7 +55,7 @@ struct problem_list {
 void problem_list_free(struct problem_list *list);
 /* Declares an empty list. It is freed at the end of its block. */
 #define LOCAL_PROBLEMS(name) \
-    __attribute__((cleanup(problem_list_free))) struct problem_list name = {NULL}
+    __attribute__((cleanup(problem_list_free))) struct problem_list name = {nullptr}
 
 /* Adds a problem with this text. Then call problem_advise, or set p->action if there is no
  * command. */

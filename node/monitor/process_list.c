@@ -28,13 +28,13 @@ enum activity {
 
 static const char *cell(const struct result *list, size_t row, enum list_column column)
 {
-    const char *text = result_value(list, row, column, NULL);
+    const char *text = result_value(list, row, column, nullptr);
     return text ? text : "";
 }
 
 static uint64_t cell_number(const struct result *list, size_t row, enum list_column column)
 {
-    return strtoull(cell(list, row, column), NULL, 10);
+    return strtoull(cell(list, row, column), nullptr, 10);
 }
 
 static bool begins_with(const char *text, const char *start)
@@ -54,7 +54,7 @@ static const char *skip_comments(const char *sql)
         sql = skip_space(sql);
         bool is_block = begins_with(sql, "/*") && sql[2] != '!' && !begins_with(sql + 2, "M!");
         bool is_line = sql[0] == '#' || begins_with(sql, "-- ");
-        const char *end = is_block ? strstr(sql + 2, "*/") : is_line ? strchr(sql, '\n') : NULL;
+        const char *end = is_block ? strstr(sql + 2, "*/") : is_line ? strchr(sql, '\n') : nullptr;
         if (!end) {
             return sql;
         }
@@ -65,7 +65,7 @@ static const char *skip_comments(const char *sql)
 /* Any account chooses the text of its statements, so nothing may stand between these words. */
 static bool statement_lists_binlog(const char *sql)
 {
-    static const char *const WORDS[] = {"SHOW", "BINLOG", "EVENTS", NULL};
+    static const char *const WORDS[] = {"SHOW", "BINLOG", "EVENTS", nullptr};
     for (const char *const *word = WORDS; *word; word++) {
         if (!begins_with(sql, *word)) {
             return false;

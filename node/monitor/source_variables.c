@@ -25,7 +25,7 @@ static const char *const variable_names[] = {
 /* `value` NULL: the source has no such variable. */
 static struct record variable_record(enum source_variable id, const char *value)
 {
-    struct record r = {.kind = RECORD_VARIABLE, .variable = {.exists = value != NULL}};
+    struct record r = {.kind = RECORD_VARIABLE, .variable = {.exists = value != nullptr}};
     snprintf(r.variable.name, sizeof r.variable.name, "%s", variable_names[id]);
     snprintf(r.variable.value, sizeof r.variable.value, "%s", value ? value : "");
     return r;
@@ -33,26 +33,26 @@ static struct record variable_record(enum source_variable id, const char *value)
 
 const char *source_variable(const struct records *records, enum source_variable id)
 {
-    struct record key = variable_record(id, NULL);
+    struct record key = variable_record(id, nullptr);
     const struct record *stored = records_find(records, &key);
-    return stored && stored->variable.exists ? stored->variable.value : NULL;
+    return stored && stored->variable.exists ? stored->variable.value : nullptr;
 }
 
 bool source_variables_known(const struct records *records)
 {
     /* every server has this variable */
-    return source_variable(records, SOURCE_VARIABLE_binlog_format) != NULL;
+    return source_variable(records, SOURCE_VARIABLE_binlog_format) != nullptr;
 }
 
 const char *source_variables_answered(const struct result *answer, const char *name)
 {
     for (size_t row = 0; row < answer->nrows; row++) {
-        const char *column = result_value(answer, row, 0, NULL);
+        const char *column = result_value(answer, row, 0, nullptr);
         if (column && strcasecmp(column, name) == 0) {
-            return result_value(answer, row, 1, NULL);
+            return result_value(answer, row, 1, nullptr);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool source_variables_changed(const struct records *records, const struct result *answer,
@@ -62,7 +62,7 @@ bool source_variables_changed(const struct records *records, const struct result
         enum source_variable id = (enum source_variable)(*at)++;
         const char *stored = source_variable(records, id);
         *change = variable_record(id, source_variables_answered(answer, variable_names[id]));
-        if (change->variable.exists != (stored != NULL) ||
+        if (change->variable.exists != (stored != nullptr) ||
             (stored && strcmp(change->variable.value, stored) != 0)) {
             return true;
         }

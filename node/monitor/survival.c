@@ -34,13 +34,13 @@ static struct voter_count count_voters(const struct cluster_member_info *infos, 
 
 struct survival survival_of(const struct cluster_member_info *infos, size_t n)
 {
-    struct voter_count voters = count_voters(infos, n, NULL);
+    struct voter_count voters = count_voters(infos, n, nullptr);
     size_t majority = voters.all / 2 + 1;
     if (quorum_depends_on_leader(infos, n) && voters.up > majority) {
         voters.up = majority;
     }
-    const char *loses = NULL, *stops = NULL; /* a site whose loss does that */
-    uint64_t unplaced = 0;                   /* a voter whose site is unknown */
+    const char *loses = nullptr, *stops = nullptr; /* a site whose loss does that */
+    uint64_t unplaced = 0;                         /* a voter whose site is unknown */
     for (size_t i = 0; i < n; i++) {
         if (infos[i].role == CLUSTER_VOTER) {
             struct voter_count there = count_voters(infos, n, infos[i].site);

@@ -116,10 +116,10 @@ static void note_slowness(struct writes_history *h, const struct source_activity
     h->explanation = is_new ? explanation : h->explanation;
     /* A commit needs a sync of the binlog too, which cannot be seen. */
     note_symptom(h, SYMPTOM_SLOW, is_slow ? longer(seconds, 2 * a->redo_s) : 0,
-                 is_new && a->sessions.commit_s ? &a->sessions.committer : NULL);
+                 is_new && a->sessions.commit_s ? &a->sessions.committer : nullptr);
     /* An outage that each slow commit interrupts must not alternate with "slow". */
     bool is_stalled = seconds >= STALLED_S || (has_outage && is_established(h, SYMPTOM_SLOW));
-    note_symptom(h, SYMPTOM_STALLED, is_stalled, NULL);
+    note_symptom(h, SYMPTOM_STALLED, is_stalled, nullptr);
     if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
         h->episodes[SYMPTOM_STALLED] = (struct episode){};
     }
@@ -143,18 +143,18 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     bool is_quiet = a->is_sampled && a->quiet_s >= QUIET_S;
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
     bool is_blind = !a->probes && !a->sessions.sees_others;
-    note_symptom(h, SYMPTOM_SILENT, a->is_silent, NULL);
-    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only, NULL);
+    note_symptom(h, SYMPTOM_SILENT, a->is_silent, nullptr);
+    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only, nullptr);
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
-    note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, NULL);
-    note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, NULL);
+    note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, nullptr);
+    note_symptom(h, SYMPTOM_TABLE_LOCKED, a->sessions.table_waiters != 0, nullptr);
     if (!is_established(h, SYMPTOM_TABLE_LOCKED) && h->episodes[SYMPTOM_TABLE_LOCKED].absent > 1) {
         h->episodes[SYMPTOM_TABLE_LOCKED] = (struct episode){}; /* short locks are common */
     }
     bool tries_to_write = a->new_writes || a->sessions.old_writers ||
                           (is_blind && a->running >= HIDDEN_STATEMENTS);
-    note_symptom(h, SYMPTOM_HIDDEN, is_quiet && !is_locked && tries_to_write, NULL);
+    note_symptom(h, SYMPTOM_HIDDEN, is_quiet && !is_locked && tries_to_write, nullptr);
     note_slowness(h, a, f->outage_s != 0);
 
     bool has_symptom = false;

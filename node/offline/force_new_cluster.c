@@ -53,7 +53,7 @@ const char *role_text(int role)
 /* Returns the member with the lowest id above `id`, or NULL. */
 static const struct raft_server *next_member(const struct recover *r, uint64_t id)
 {
-    const struct raft_server *next = NULL;
+    const struct raft_server *next = nullptr;
     for (unsigned i = 0; i < r->configuration.n; i++) {
         const struct raft_server *s = &r->configuration.servers[i];
         if (s->id > id && (!next || s->id < next->id)) {
@@ -145,7 +145,7 @@ static void show_known_members(const struct recover *r)
     for (const struct raft_server *s = next_member(r, 0); s; s = next_member(r, s->id)) {
         struct formation_member m = {};
         const struct known_log *row = formation_address_parse(s->address, &m)
-                                          ? NULL
+                                          ? nullptr
                                           : known_logs_of(rio_known_logs(r->rio), s->id,
                                                           m.incarnation);
         if (s->id == r->formation.self) {

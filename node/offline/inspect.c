@@ -82,7 +82,7 @@ static int print_file(struct cur *body)
 
 static int print_imported(struct cur *body)
 {
-    LOCAL_GTIDS(gtids) = NULL;
+    LOCAL_GTIDS(gtids) = nullptr;
     uint64_t era;
     int rv = entry_read_imported(body, &era, &gtids);
     if (!rv && gtids) {
@@ -395,7 +395,7 @@ static int print_index(const struct buf *b)
                walk.step, walk.block);
     }
     while (!rv && (rv = index_walk_next(&walk, &r, &em)) == 1) {
-        LOCAL_GTIDS(set) = r.flavour == FLAVOUR_NONE ? NULL : gtid_set_new(r.flavour);
+        LOCAL_GTIDS(set) = r.flavour == FLAVOUR_NONE ? nullptr : gtid_set_new(r.flavour);
         switch (r.kind) {
         case INDEX_ENTRY:
             printf("place=%" PRIu64 " tail=%08" PRIx32, walk.place, r.tail);

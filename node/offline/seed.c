@@ -60,7 +60,7 @@ int seed_data_dir(struct env *env, struct config *config, struct errmsg *em)
     LOCAL_STR(path) = mem_printf("%s/seed", config->data_dir);
     LOCAL_STR(identity) = mem_printf("%s/node", config->data_dir);
     LOCAL_BUF(bytes, SEED_MAX);
-    __attribute__((cleanup(seed_free))) struct seed seed = {.files = NULL};
+    __attribute__((cleanup(seed_free))) struct seed seed = {.files = nullptr};
     if (!access(identity, F_OK) || config->n_initial != 1) {
         return err_set(em, E_INVALID,
                        "--seed needs a new data directory, and a cluster of one node");

@@ -79,7 +79,7 @@ struct rule_set {
 
 static long landlock_version(void)
 {
-    return syscall(SYS_landlock_create_ruleset, NULL, 0, ASK_VERSION);
+    return syscall(SYS_landlock_create_ruleset, nullptr, 0, ASK_VERSION);
 }
 
 bool confine_has_landlock(void)

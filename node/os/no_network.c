@@ -77,7 +77,7 @@ static bool no_network_create(void)
         is_made = (namespaces[i].fd = open(path, O_RDONLY | O_CLOEXEC)) > 0;
     }
     close(ends[0]);
-    while (child > 0 && waitpid(child, NULL, 0) < 0 && errno == EINTR) {
+    while (child > 0 && waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
     }
     return is_made;
 }

@@ -97,7 +97,7 @@ static int walk_from_top(struct path_walk *w, const char *path)
     int failure = walk_path(w, absolute);
     close(w->fd);
     /* The group of a file may be one that its owner is not a member of, such as root's. */
-    const struct passwd *user = w->owner.uid ? getpwuid(w->owner.uid) : NULL;
+    const struct passwd *user = w->owner.uid ? getpwuid(w->owner.uid) : nullptr;
     if (w->owner.uid) {
         w->owner.gid = user ? user->pw_gid : w->owner.gid ? w->owner.gid : NO_GROUP;
     }
@@ -163,7 +163,7 @@ int owner_open(const char *path, struct owner *owner)
 static bool owner_set_ids(struct owner owner, struct owner saved)
 {
     const struct passwd *user = getpwuid(owner.uid);
-    return !(user ? initgroups(user->pw_name, owner.gid) : setgroups(0, NULL)) &&
+    return !(user ? initgroups(user->pw_name, owner.gid) : setgroups(0, nullptr)) &&
            !setresgid(owner.gid, owner.gid, saved.gid) &&
            !setresuid(owner.uid, owner.uid, saved.uid) && !prctl(PR_SET_DUMPABLE, 0);
 }
@@ -256,7 +256,7 @@ bool owner_begin_block(struct owner owner)
     if (geteuid() || !owner.uid) {
         return false;
     }
-    int n = getgroups(0, NULL);
+    int n = getgroups(0, nullptr);
     before_block.gid = getegid();
     before_block.groups = mem_array((size_t)n + 1, sizeof(gid_t));
     before_block.n_groups = getgroups(n > 0 ? n : 0, before_block.groups);

@@ -80,7 +80,7 @@ static struct assignment *find_assignment(const struct assignments *l, uint32_t 
             return &l->all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct failure *find_failure(const struct assignments *l, uint32_t server_id,
@@ -91,7 +91,7 @@ static struct failure *find_failure(const struct assignments *l, uint32_t server
             return &l->failures[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t newest_change(const struct state *state)
@@ -108,7 +108,7 @@ static const char *why_untrusted(const struct control *control, uint32_t server_
     struct server_status status = servers_status(state, server_id);
     struct record_server server = servers_get(state, server_id);
     if (status.state == STATE_SOURCE) {
-        return servers_source_is_unrecovered(state) ? "it has lost unsynced writes" : NULL;
+        return servers_source_is_unrecovered(state) ? "it has lost unsynced writes" : nullptr;
     }
     if (status.state != STATE_REPLICA) {
         return SERVER_STATE_MEANINGS[status.state];
@@ -123,7 +123,7 @@ static const char *why_untrusted(const struct control *control, uint32_t server_
            : is_offline       ? "it is offline"
            : is_suspect       ? "it may be missing rows"
            : differs          ? "it differs from the source"
-                              : NULL;
+                              : nullptr;
 }
 
 /* Returns why a read would wait too long on this replica, or NULL. Without a failover account
@@ -132,12 +132,12 @@ static const char *why_behind(const struct control *control, uint32_t server_id)
 {
     const struct sighting *seen = roster_sighting(control, server_id);
     bool runs = seen->state == REPLICATION_RUNS || seen->state == REPLICATION_RECONNECTING;
-    return seen->state == REPLICATION_UNKNOWN       ? NULL
+    return seen->state == REPLICATION_UNKNOWN       ? nullptr
            : seen->state == REPLICATION_UNREACHABLE ? "it is unreachable"
            : !runs                                  ? "it is not replicating"
            : seen->delay                            ? "it is a delayed replica"
            : seen->lag >= RELAY_LAG_S               ? "it is too far behind"
-                                                    : NULL;
+                                                    : nullptr;
 }
 
 static bool may_risk_login(const struct assignments *l, uint32_t server_id, uint64_t now)
@@ -211,7 +211,7 @@ static bool choose_server(const struct assignments *l, const char *user,
         }
     }
     struct assignment_server *to = &answer->server;
-    if (best_rank == RANK_NONE || env_addr_parse(best->address, 0, &to->addr, NULL)) {
+    if (best_rank == RANK_NONE || env_addr_parse(best->address, 0, &to->addr, nullptr)) {
         snprintf(answer->reason, sizeof answer->reason, "no database server is usable: %s",
                  buf_cstr(&reasons));
         return false;
@@ -246,7 +246,7 @@ static const char *why_refused(const struct assignments *l, const char *user)
     return !servers_source_id(state) || !state->executed ? "the cluster has no source"
            : state_has_no_gtids(state)                   ? "the source does not use GTIDs"
            : source_change_owns_source(state)            ? "a source change is under way"
-                                                         : NULL;
+                                                         : nullptr;
 }
 
 static void open_assignment(struct assignments *l, const struct assignment_request *request)
@@ -327,7 +327,8 @@ static void assignment_is_current(void *arg, int status)
 {
     struct confirmation *c = arg;
     struct assignments *l = c->assignments;
-    const struct assignment *assignment = l->closed ? NULL : find_assignment(l, c->connection_id);
+    const struct assignment *assignment = l->closed ? nullptr
+                                                    : find_assignment(l, c->connection_id);
     if (assignment && status && ++c->tries < CONFIRM_TRIES) {
         cluster_read(l->control->cluster, assignment_is_current, c);
         return;
@@ -353,7 +354,7 @@ void assignments_request(struct control *control, const struct assignment_reques
     if (l->closed || (!assignment && request->verb != ASSIGNMENT_OPEN)) {
         return;
     }
-    struct failure *f = assignment ? find_failure(l, assignment->server_id, "") : NULL;
+    struct failure *f = assignment ? find_failure(l, assignment->server_id, "") : nullptr;
     switch (request->verb) {
     case ASSIGNMENT_OPEN: open_assignment(l, request); break;
     case ASSIGNMENT_LOGGED_IN:

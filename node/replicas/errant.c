@@ -105,7 +105,7 @@ static bool add_transactions_of(const char *uuid, const struct gtid_set *all,
     LOCAL_GTIDS(mine) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(own) = gtid_set_copy(all);
     snprintf(one, sizeof one, "%s:1", uuid);
-    if (gtid_set_parse(mine, one, strlen(one), NULL) || gtid_set_keep_related(own, mine)) {
+    if (gtid_set_parse(mine, one, strlen(one), nullptr) || gtid_set_keep_related(own, mine)) {
         return false;
     }
     (void)gtid_set_union(errant, own);
@@ -154,7 +154,7 @@ static const struct alarm *judge_alarm(const struct control *control, const char
             return a;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
@@ -193,7 +193,7 @@ static void errant_alarm_proposed(void *arg, int status)
     } else {
         /* The cluster may have committed some of these transactions meanwhile. */
         (void)gtid_set_subtract(c->what.set, held_by_cluster(c));
-        judge_end(c, NULL);
+        judge_end(c, nullptr);
     }
 }
 
@@ -225,7 +225,7 @@ static void propose_end(struct judge_run *c, const struct alarm *before)
     env_log(c->control->loop, ENV_INFO, "alarm: kind=%s ends replica=%s",
             alarm_kind_text(e.alarm.kind), c->what.name);
     /* no callback: the acknowledgement below reports the result */
-    propose_alarm_entry(c, &e, NULL);
+    propose_alarm_entry(c, &e, nullptr);
     e.verb = ALARM_ACKNOWLEDGE;
     propose_alarm(c, &e);
 }
@@ -238,7 +238,7 @@ static void propose_errant(struct judge_run *c)
      * If the replica is refused, propose the entry anyway: its commit proves that this node still
      * leads. */
     if (e.verb == ALARM_END && !c->refused) {
-        judge_end(c, NULL);
+        judge_end(c, nullptr);
         return;
     }
     env_log(c->control->loop, ENV_WARN, "alarm: kind=%s begins replica=%s gtids=\"%.300s\"",
@@ -251,7 +251,7 @@ void judge_stop(struct control *control)
     const struct judge_verdict verdict = {.unknown = "the node is shutting down"};
     for (struct judge_run *c = control->errant->judging; c; c = c->next) {
         c->done(c->arg, &verdict);
-        c->done = NULL;
+        c->done = nullptr;
     }
 }
 
@@ -278,7 +278,7 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
     gtid_set_free(c->what.set);
     c->what.set = errant;
     if (gtid_set_is_empty(c->what.set)) {
-        judge_end(c, NULL);
+        judge_end(c, nullptr);
     } else {
         propose_errant(c);
     }
@@ -298,11 +298,11 @@ static void judge_here(struct control *control, const struct judge_case *what, j
     (void)gtid_set_subtract(c->what.set, held);
     const struct alarm *before = gtid_set_is_empty(c->what.set)
                                      ? judge_alarm(c->control, c->what.name)
-                                     : NULL;
+                                     : nullptr;
     if (before) {
         propose_end(c, before);
     } else if (gtid_set_is_empty(c->what.set)) {
-        judge_end(c, NULL);
+        judge_end(c, nullptr);
     } else {
         monitor_ask(control->monitor, MONITOR_GTIDS, source_answered, c);
     }
@@ -326,12 +326,12 @@ void errant_renew(struct control *control)
     for (const struct alarm *a = state->alarms; a < state->alarms + state->n_alarms; a++) {
         LOCAL_GTIDS(named) = gtid_set_new(FLAVOUR_MYSQL); /* only MySQL's GTIDs can be filled in */
         if (a == judge_alarm(control, a->source) && a->from[0] &&
-            !gtid_set_parse(named, a->from, strlen(a->from), NULL) &&
+            !gtid_set_parse(named, a->from, strlen(a->from), nullptr) &&
             gtid_set_flavour(state->executed) == FLAVOUR_MYSQL &&
             gtid_set_subset(named, state->executed)) {
             struct judge_case what = {.set = named};
             snprintf(what.name, sizeof what.name, "%s", a->source);
-            judge_here(control, &what, judged_unasked, NULL);
+            judge_here(control, &what, judged_unasked, nullptr);
             return; /* the list of alarms may have changed */
         }
     }
@@ -357,7 +357,7 @@ static struct gtid_set *read_gtid_set(struct cur *c)
         cur_fail(c);
     }
     struct gtid_set *set = gtid_set_new(cur_ok(c) ? (enum flavour)flavour : FLAVOUR_MYSQL);
-    if (cur_ok(c) && gtid_set_parse(set, (const char *)text, n, NULL)) {
+    if (cur_ok(c) && gtid_set_parse(set, (const char *)text, n, nullptr)) {
         cur_fail(c);
     }
     return set;
@@ -379,7 +379,7 @@ static void leader_judged(void *arg, int status, struct cur *answer)
         verdict.errant = read_gtid_set(answer);
         status = cur_done(answer) ? 0 : E_MALFORMED;
     }
-    verdict.unknown = status ? err_text(status) : unknown[0] ? unknown : NULL;
+    verdict.unknown = status ? err_text(status) : unknown[0] ? unknown : nullptr;
     q->done(q->arg, &verdict);
     gtid_set_free(verdict.errant);
     mem_free(q);
@@ -480,7 +480,7 @@ static void serve_suspect(struct errant *e, struct suspect *s)
 {
     if (!s->released) {
         s->released = true;
-        serve_judge(e->control->serve, s->replica.connection_id, SERVE_GO_ON, NULL);
+        serve_judge(e->control->serve, s->replica.connection_id, SERVE_GO_ON, nullptr);
     }
 }
 
@@ -515,7 +515,7 @@ static bool is_accused(const struct errant *e, const struct suspect *s)
 {
     char name[sizeof((struct judge_case *)0)->name];
     put_replica_name(&s->replica, name, sizeof name);
-    return judge_alarm(e->control, name) != NULL;
+    return judge_alarm(e->control, name) != nullptr;
 }
 
 static void log_errant(const struct errant *e, const struct suspect *s, const struct gtid_set *set,
@@ -604,18 +604,18 @@ static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
     LOCAL_BUF(cuts, ENTRY_MAX);
     source_changes_put_cuts(cluster_state(e->control->cluster), &cuts);
     LOCAL_GTIDS(cut) = gtid_find_cut(buf_cstr(&cuts), s->ahead);
-    return cut != NULL;
+    return cut != nullptr;
 }
 
 static void check_suspects(struct env_timer *timer)
 {
     struct errant *e = CONTAINER_OF(timer, struct errant, timer);
     uint64_t now = env_now(e->control->loop);
-    struct suspect *due = NULL;
+    struct suspect *due = nullptr;
     for (struct suspect **at = &e->suspects; *at;) {
         struct suspect *s = *at;
         if (has_caught_up(e, s) && !s->level) {
-            serve_judge(e->control->serve, s->replica.connection_id, SERVE_LEVEL, NULL);
+            serve_judge(e->control->serve, s->replica.connection_id, SERVE_LEVEL, nullptr);
             s->level = s->released = true;
             s->ask_at = now;
         }
@@ -647,7 +647,7 @@ void errant_replica(struct control *control, const struct serve_replica *replica
     e->suspects = s;
     s->since = s->ask_at = env_now(e->control->loop);
     if (e->stopped || has_caught_up(e, s)) {
-        serve_judge(e->control->serve, replica->connection_id, SERVE_LEVEL, NULL);
+        serve_judge(e->control->serve, replica->connection_id, SERVE_LEVEL, nullptr);
         s->level = s->released = true;
         if (e->stopped || !is_accused(e, s)) {
             remove_suspect(&e->suspects);

@@ -47,7 +47,7 @@ uint64_t roster_absent_for(const struct control *control, uint32_t server_id)
 
 static void roster_renew_absences(struct control *control)
 {
-    struct absence *list = NULL;
+    struct absence *list = nullptr;
     size_t n = 0;
     const struct record_server *s;
     for (size_t at = 0; (s = roster_next_replica(control, &at));) {
@@ -113,10 +113,10 @@ void roster_close(struct roster *roster)
     table_free(roster->connections);
     mem_free(roster->sightings);
     mem_free(roster->absences);
-    roster->absences = NULL;
+    roster->absences = nullptr;
     roster->n_absences = 0;
-    roster->connections = NULL;
-    roster->sightings = NULL;
+    roster->connections = nullptr;
+    roster->sightings = nullptr;
     roster->n_sightings = 0;
 }
 
@@ -134,7 +134,7 @@ size_t roster_connections(const struct control *control)
 
 uint64_t connection_number(const struct table *connections, size_t row, size_t column)
 {
-    return strtoull(table_cell_text(connections, row, column), NULL, 10);
+    return strtoull(table_cell_text(connections, row, column), nullptr, 10);
 }
 
 bool connection_is(const struct table *connections, size_t row, enum replica_status status)
@@ -262,7 +262,7 @@ void sql_report_replica(struct sql_call *call)
     s.starts = server.starts;
     /* If this server becomes the source, the link must find it without a name server. */
     struct env_addr name;
-    if (s.ip[0] && !env_addr_parse(server.address, 0, &name, NULL)) {
+    if (s.ip[0] && !env_addr_parse(server.address, 0, &name, nullptr)) {
         env_note_host(call->control->loop, &name, s.ip);
     }
     s.advanced_at = s.at;

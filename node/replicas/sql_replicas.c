@@ -56,7 +56,7 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
     table_text(l->table, r->uuid);
     table_text(l->table, r->account_host);
     table_number_if(l->table, is_known, is_known ? needs.era : 0);
-    table_text(l->table, is_known ? needs.name : NULL);
+    table_text(l->table, is_known ? needs.name : nullptr);
 }
 
 /* Puts clients that were refused at the login although they named an account for replicas. */
@@ -67,9 +67,10 @@ static void put_refused(const struct local_list *l)
     for (size_t at = 0; (c = refused_next(serve_refused(l->control->serve), &at, now));) {
         char since[SQL_TIME_SIZE];
         sql_time_text(c->since, since);
-        TABLE_ROW(l->table, cluster_id(l->control->cluster), NULL, c->host, c->user,
-                  REPLICA_STATUS_NAMES[REPLICA_IS_REFUSED], NULL, NULL, NULL, NULL, since, "", "");
-        TABLE_3(l->table, "", NULL, NULL);
+        TABLE_ROW(l->table, cluster_id(l->control->cluster), nullptr, c->host, c->user,
+                  REPLICA_STATUS_NAMES[REPLICA_IS_REFUSED], nullptr, nullptr, nullptr, nullptr,
+                  since, "", "");
+        TABLE_3(l->table, "", nullptr, nullptr);
     }
 }
 
@@ -185,8 +186,8 @@ static void add_remembered(const struct control *control, const struct cluster_m
             bool unknown = i >= AT_LOCAL_REPLICA_Unsent_bytes && i < AT_LOCAL_REPLICA_Since;
             table_text(t, i == AT_LOCAL_REPLICA_State   ? REPLICA_STATUS_NAMES[REPLICA_IS_STRANDED]
                           : i == AT_LOCAL_REPLICA_Since ? now
-                          : unknown                     ? NULL
-                                                        : table_cell(last, row, i, NULL));
+                          : unknown                     ? nullptr
+                                                        : table_cell(last, row, i, nullptr));
         }
     }
 }
@@ -230,7 +231,7 @@ static void replicas_gathered(void *arg, const struct gathered *all)
             control, (uint32_t)connection_number(list, row, AT_LOCAL_REPLICA_Server_id));
         table_begin_row(shown);
         for (size_t i = 0; i < AT_LOCAL_REPLICA_Account_host; i++) {
-            table_text(shown, table_cell(list, row, i, NULL));
+            table_text(shown, table_cell(list, row, i, nullptr));
         }
         table_number_if(shown, seen->has_lag, seen->lag);
     }
@@ -280,7 +281,7 @@ static void replicas_gathered_to_forget(void *arg, const struct gathered *all)
     const struct control *control = arg;
     const struct table *t = all->rows;
     for (size_t row = 0; !control->closing && row < table_rows(t); row++) {
-        bool own = strtoull(table_cell_text(t, row, AT_LOCAL_REPLICA_Node), NULL, 10) ==
+        bool own = strtoull(table_cell_text(t, row, AT_LOCAL_REPLICA_Node), nullptr, 10) ==
                    cluster_id(control->cluster);
         if (own && connection_is(t, row, REPLICA_IS_REFUSED) && has_logged_in_elsewhere(t, row)) {
             serve_forget_refused(control->serve, table_cell_text(t, row, AT_LOCAL_REPLICA_Account),

@@ -22,14 +22,15 @@ struct tree {
 
 static const char *unless_empty(const char *text)
 {
-    return text[0] ? text : NULL;
+    return text[0] ? text : nullptr;
 }
 
 /* Fills the columns that only a replica has. */
 static void end_row(struct table *table)
 {
-    TABLE_10(table, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
-    TABLE_4(table, NULL, NULL, NULL, NULL);
+    TABLE_10(table, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr,
+             nullptr);
+    TABLE_4(table, nullptr, nullptr, nullptr, nullptr);
 }
 
 static void put_source(const struct tree *t)
@@ -47,8 +48,8 @@ static void put_source(const struct tree *t)
     TABLE_ROW(t->table, TOPOLOGY_KIND_NAMES[TOPOLOGY_SOURCE]);
     table_number_if(t->table, id, id);
     TABLE_4(t->table, changing && known.address[0] ? known.address : link.address,
-            SERVER_ROLE_NAMES[changing ? SERVER_CHANGING : SERVER_SOURCE], NULL,
-            era && era->origin.server_id == id ? unless_empty(era->origin.version) : NULL);
+            SERVER_ROLE_NAMES[changing ? SERVER_CHANGING : SERVER_SOURCE], nullptr,
+            era && era->origin.server_id == id ? unless_empty(era->origin.version) : nullptr);
     end_row(t->table);
 }
 
@@ -98,16 +99,17 @@ static void put_replica(const struct tree *t, const struct record_server *s, siz
     role = role == SERVER_REPLACED || role == SERVER_CHANGING ? role : SERVER_REPLICA;
     TABLE_ROW(t->table, TOPOLOGY_KIND_NAMES[TOPOLOGY_REPLICA], s->server_id,
               s->address[0] ? s->address : host, SERVER_ROLE_NAMES[role],
-              has_row ? table_cell_text(connections, row, AT_LOCAL_REPLICA_State) : NULL,
+              has_row ? table_cell_text(connections, row, AT_LOCAL_REPLICA_State) : nullptr,
               unless_empty(release));
     table_number_if(t->table, node, node);
     TABLE_4(t->table, unless_empty(seen->upstream), s->address[0] ? "yes" : "no",
             s->candidate ? "yes" : "no", REPLICATION_STATE_NAMES[seen->state]);
     table_number_if(t->table, seen->has_lag, seen->lag);
-    table_text(t->table, !seen->has_lag ? NULL : seen->lag_is_exact ? "yes" : "no");
+    table_text(t->table, !seen->has_lag ? nullptr : seen->lag_is_exact ? "yes" : "no");
     table_number_if(t->table, seen->has_lag, seen->delay);
-    table_text(t->table,
-               has_row ? table_cell(connections, row, AT_LOCAL_REPLICA_Unsent_bytes, NULL) : NULL);
+    table_text(t->table, has_row
+                             ? table_cell(connections, row, AT_LOCAL_REPLICA_Unsent_bytes, nullptr)
+                             : nullptr);
     table_text(t->table, unless_empty(seen->error));
     sql_put_verification(t->table, t->control, s->server_id);
     sql_put_verify_seconds(t->table, t->control, s->server_id);

@@ -13,7 +13,7 @@ void sql_put_verification(struct table *table, const struct control *control, ui
     const struct stored_pass *pass = verification_full_pass(v);
     uint64_t now = env_wall(control->loop) / 1000000, at = verification_time(v);
     table_text(table, server_id == servers_source_id(state)
-                          ? NULL
+                          ? nullptr
                           : SERVER_MATCH_NAMES[verification_match(v)]);
     table_number_if(table, at, now > at ? now - at : 0);
     table_number_if(table, pass->number, pass->percent);

@@ -45,7 +45,7 @@ static bool is_passed_on(const char *variable)
 static void start_child(struct child *child, const struct command_line *line, char *own)
 {
     char *environment[VARIABLES_MAX + 1] = {own};
-    size_t n = own != NULL;
+    size_t n = own != nullptr;
     for (char **variable = environ; *variable && n < VARIABLES_MAX; variable++) {
         if (is_passed_on(*variable)) {
             environment[n++] = *variable;
@@ -71,7 +71,7 @@ static void tend_push(struct archive_children *c, const struct state *state)
         command_line_begin(&line, c->config->socket);
         command_line_add(&line, "archive", "push");
         command_line_add(&line, "--data-dir", c->config->data_dir);
-        start_child(&c->push, &line, NULL);
+        start_child(&c->push, &line, nullptr);
     }
 }
 

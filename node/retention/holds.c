@@ -46,7 +46,7 @@ const struct record_place *holds_next_place(const struct state *state,
             return &r->place;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool holds_exist(const struct state *state)
@@ -239,7 +239,7 @@ static void give_up(struct control *control, const struct user_account *a, struc
     env_log(control->loop, ENV_WARN, "alarm: kind=%s reader=\"%s\": %s",
             alarm_kind_text(e.alarm.kind), e.alarm.source, e.alarm.text);
     entry_put_alarm(&entry, &e);
-    cluster_propose(control->cluster, &entry, NULL, NULL);
+    cluster_propose(control->cluster, &entry, nullptr, nullptr);
     p.state = PLACE_GIVEN_UP;
     p.seen_at = now;
     store_place(control, &p);
@@ -309,7 +309,7 @@ static const char *reason_to_give_up(const struct control *control, const struct
     return seconds_since(control, p->seen_at) > a->hold.seconds + seen_step(a) &&
                    seconds_since(control, control->started_wall) > come_back
                ? "it has been away for longer than the account's --hold"
-               : NULL;
+               : nullptr;
 }
 
 static void renew_place(struct control *control, const struct user_account *a,
@@ -377,7 +377,7 @@ static bool add_reader(struct control *control, const struct user_account *a, si
     const struct state *state = state_of(control);
     const struct table *rows = roster_table(control);
     uint32_t server_id = (uint32_t)connection_number(rows, row, AT_LOCAL_REPLICA_Server_id);
-    const struct record_place *p, *first = NULL, *unused = NULL;
+    const struct record_place *p, *first = nullptr, *unused = nullptr;
     size_t n = 0, at = 0;
     for (; (p = holds_next_place(state, a, &at)); n++) {
         if (p->has_reader && p->server_id == server_id) {
@@ -388,7 +388,7 @@ static bool add_reader(struct control *control, const struct user_account *a, si
     }
     size_t needs = find_file(state, connection_number(rows, row, AT_LOCAL_REPLICA_Needs_era),
                              table_cell_text(rows, row, AT_LOCAL_REPLICA_Needs_file));
-    const struct record_place *reused = first ? first : n >= HOLD_READERS_MAX ? unused : NULL;
+    const struct record_place *reused = first ? first : n >= HOLD_READERS_MAX ? unused : nullptr;
     if (needs == NO_FILE || (n >= HOLD_READERS_MAX && !reused)) {
         return false;
     }
@@ -450,7 +450,7 @@ static void find_place_problem(const struct control *control, const struct user_
     const struct state *state = state_of(control);
     uint64_t bytes = holds_bytes(state, p), away = seconds_since(control, p->seen_at);
     struct hold_name name = holds_name(a, p);
-    struct problem *found = NULL;
+    struct problem *found = nullptr;
     bool archive_keeps_it = state_archive(state)->url[0] &&
                             held_file(state, p) >= state_archive_first(state);
     if (bytes > holds_max_bytes(control, a) / 4 * 3) {
@@ -494,7 +494,7 @@ void holds_find_problems(const struct control *control, struct problem_list *lis
         if (n >= HOLD_READERS_MAX) {
             problem_advise(
                 problem_add(
-                    list, PROBLEM_hold_at_risk, holds_name(a, NULL).text,
+                    list, PROBLEM_hold_at_risk, holds_name(a, nullptr).text,
                     "the account holds files for %zu readers; additional readers get no hold", n),
                 "Give each reader a fixed server_id, and release the holds that are not needed",
                 "holdfast user holds");

@@ -75,7 +75,7 @@ const struct record_backup *inventory_next_external(const struct state *state, s
             return &r->backup;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool inventory_external_has_binlog(const struct state *state, const struct record_backup *b)
@@ -174,7 +174,7 @@ const char *inventory_refusal(const struct control *control, uint32_t server_id,
             return room->text;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t inventory_server_of(const char *user)

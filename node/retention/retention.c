@@ -354,7 +354,7 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
         LOCAL_BUF(entry, ENTRY_MAX);
         entry_put_alarm(&entry, &e);
         /* after a failure the next check tries again */
-        cluster_propose(r->control->cluster, &entry, NULL, NULL);
+        cluster_propose(r->control->cluster, &entry, nullptr, nullptr);
     }
 }
 

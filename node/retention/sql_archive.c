@@ -34,7 +34,7 @@ static void put_file_name(struct table *t, uint64_t era, const char *name)
     if (era) {
         table_printf(t, "%" PRIu64 "/%s", era, name);
     } else {
-        table_text(t, NULL);
+        table_text(t, nullptr);
     }
 }
 
@@ -42,7 +42,7 @@ static void put_second(struct table *t, uint32_t second)
 {
     char text[SQL_TIME_SIZE];
     sql_time_text(second * UINT64_C(1000000), text);
-    table_text(t, second ? text : NULL);
+    table_text(t, second ? text : nullptr);
 }
 
 void sql_show_archive(struct sql_call *call)
@@ -79,7 +79,7 @@ static void put_gtids(struct table *t, const struct gtid_set *set)
         buf_u8(&bytes, (uint8_t)gtid_set_flavour(set));
         gtid_set_encode(set, &bytes);
     }
-    table_bytes(t, set ? bytes.data : NULL, bytes.len);
+    table_bytes(t, set ? bytes.data : nullptr, bytes.len);
 }
 
 /* What the loop notes for SHOW ARCHIVE FILES. A worker makes the rows, because the GTID set of a
@@ -121,7 +121,7 @@ static int describe_files(const struct file_listing *l, struct table *t, struct 
     struct filelist_file previous = {.era = 0};
     struct filelist_states states;
     struct filelist_walk w;
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     if (l->from > 0) {
         filelist_get(l->files, l->from - 1, &previous);
     }
@@ -183,7 +183,7 @@ static struct reply_work *file_listing_new(const struct state *state, size_t fro
         .next_offset = is_begun ? a->next_offset : 0,
         .eras = mem_dup(state->eras, state->n_eras * sizeof *state->eras), .n_eras = state->n_eras,
         .has_gtids = has_gtids, .size = state->boundary, .sum = state->proof.boundary_crc,
-        .executed = has_gtids && state->executed ? gtid_set_copy(state->executed) : NULL);
+        .executed = has_gtids && state->executed ? gtid_set_copy(state->executed) : nullptr);
     return &l->work;
 }
 
@@ -199,7 +199,7 @@ void sql_show_archive_files(struct sql_call *call)
     uint64_t era = 0;
     const char *name = !oldest && sql_take_word(call, "FROM") && sql_read_number(call, &era)
                            ? sql_take_string(call)
-                           : NULL;
+                           : nullptr;
     if (!sql_expect_end(call) || !sql_majority_confirms(call)) {
         return;
     }
@@ -240,7 +240,7 @@ void sql_show_archive_members(struct sql_call *call)
             state = UPLOADER_CHECKING; /* its report is about the previous location or key */
         }
         if (infos[i].role != CLUSTER_INVITED) {
-            TABLE_ROW(t, infos[i].id, UPLOADER_STATE_NAMES[state], m->error[0] ? m->error : NULL,
+            TABLE_ROW(t, infos[i].id, UPLOADER_STATE_NAMES[state], m->error[0] ? m->error : nullptr,
                       infos[i].up ? "yes" : "no", trial->id,
                       m->trial.id == trial->id ? m->trial.step : 0, m->trial.error, m->trial.key_id,
                       m->trial.era, m->trial.file);
@@ -271,8 +271,8 @@ void sql_report_archive(struct sql_call *call)
     uint64_t epoch = 0, node = 0;
     const char *name = sql_read_number(call, &epoch) && sql_read_number(call, &node)
                            ? sql_take_string(call)
-                           : NULL;
-    const char *error = name ? sql_take_string(call) : NULL;
+                           : nullptr;
+    const char *error = name ? sql_take_string(call) : nullptr;
     if (!error || !sql_expect_end(call)) {
         return;
     }

@@ -66,7 +66,7 @@ static const struct record_trial *running_trial(const struct control *control, u
     if (trial->id != id) {
         reply_fail(reply, ERROR_step_refused, "another holdfast archive set has taken over");
     }
-    return trial->id == id ? trial : NULL;
+    return trial->id == id ? trial : nullptr;
 }
 
 /* The folder is chosen once. The name of the cluster changes with `holdfast recover`. */
@@ -404,7 +404,7 @@ void sql_alter_archive(struct sql_call *call)
                  : sql_take_word(call, "BEGINS")  ? apply_begins
                  : sql_take_word(call, "DELETED") ? apply_deleted
                  : sql_match(call, "EXPIRE TO")   ? apply_expire
-                                                  : NULL;
+                                                  : nullptr;
     if (!step.apply) {
         sql_syntax(call);
     }

@@ -432,7 +432,7 @@ void sql_alter_backup(struct sql_call *call)
                                .is_admin = call->session->roles & ROLE_ADMIN,
                                .own_server_id = inventory_server_of(call->session->user)};
     for (size_t i = 0; !step.verb && i < sizeof VERBS / sizeof *VERBS; i++) {
-        step.verb = sql_take_word(call, VERBS[i].word) ? &VERBS[i] : NULL;
+        step.verb = sql_take_word(call, VERBS[i].word) ? &VERBS[i] : nullptr;
     }
     if (!step.verb) {
         sql_syntax(call);

@@ -47,7 +47,7 @@ struct gtid_set *sql_parse_backup_gtids(const struct state *state, const char *t
     struct errmsg em;
     if (!state->executed) {
         reply_fail(reply, ERROR_no_gtids, "the cluster has no binlog with GTIDs yet");
-        return NULL;
+        return nullptr;
     }
     enum flavour flavour = gtid_set_flavour(state->executed);
     struct gtid_set *gtids = gtid_set_new(flavour);
@@ -55,7 +55,7 @@ struct gtid_set *sql_parse_backup_gtids(const struct state *state, const char *t
         reply_fail(reply, ERROR_invalid_argument, "invalid GTIDs for a %s source: %.300s",
                    flavour_name(flavour), em.text);
         gtid_set_free(gtids);
-        return NULL;
+        return nullptr;
     }
     return gtids;
 }
@@ -154,7 +154,7 @@ static bool read_backup_name(struct sql_call *call, struct record_backup *b)
 
 void sql_keep_backup(struct sql_call *call)
 {
-    struct backup_asked asked = {.gtids = NULL};
+    struct backup_asked asked = {.gtids = nullptr};
     if (read_backup_name(call, &asked.backup) && (asked.gtids = sql_take_string(call)) &&
         sql_expect_end(call)) {
         sql_propose(call, build_keep, &asked, sizeof asked);

@@ -7,21 +7,21 @@ static void put_backup_time(struct table *t, uint64_t seconds)
 {
     char text[SQL_TIME_SIZE];
     sql_time_text(seconds * 1000000, text);
-    table_text(t, seconds ? text : NULL);
+    table_text(t, seconds ? text : nullptr);
 }
 
 static void put_external_backup(struct table *t, const struct state *state,
                                 const struct record_backup *b)
 {
-    TABLE_ROW(t, b->name, BACKUP_EXTERNAL, NULL, NULL,
-              inventory_external_has_binlog(state, b) ? "yes" : "no", "no", BACKUP_EXTERNAL, NULL,
-              NULL, NULL);
-    table_text(t, NULL);
+    TABLE_ROW(t, b->name, BACKUP_EXTERNAL, nullptr, nullptr,
+              inventory_external_has_binlog(state, b) ? "yes" : "no", "no", BACKUP_EXTERNAL,
+              nullptr, nullptr, nullptr);
+    table_text(t, nullptr);
     put_backup_time(t, b->since / 1000000);
-    TABLE_2(t, NULL, NULL);
+    TABLE_2(t, nullptr, nullptr);
     table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
     table_text(t, b->gtids);
-    TABLE_3(t, NULL, NULL, "no");
+    TABLE_3(t, nullptr, nullptr, "no");
 }
 
 void sql_show_base_backups(struct sql_call *call)
@@ -34,9 +34,9 @@ void sql_show_base_backups(struct sql_call *call)
         enum backup_state state = backup_state_of(facts);
         const char *error = state != b->state ? BACKUP_HOST_IS_SILENT : b->error;
         TABLE_ROW(t, b->id, BACKUP_STATE_NAMES[state], b->server_id,
-                  b->size ? backup_method_name(b->method) : NULL,
+                  b->size ? backup_method_name(b->method) : nullptr,
                   backup_is_usable(facts) ? "yes" : "no", backup_is_in_use(facts) ? "yes" : "no",
-                  BACKUP_KEEPING_NAMES[inventory.plans[i].keeping], error[0] ? error : NULL,
+                  BACKUP_KEEPING_NAMES[inventory.plans[i].keeping], error[0] ? error : nullptr,
                   b->size, b->stored);
         put_backup_time(t, b->started);
         put_backup_time(t, b->ended);
@@ -45,9 +45,9 @@ void sql_show_base_backups(struct sql_call *call)
         if (backup_needs_binlog(b)) {
             table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
         } else {
-            table_text(t, NULL);
+            table_text(t, nullptr);
         }
-        TABLE_4(t, NULL, b->hash[0] ? b->hash : NULL, b->warning[0] ? b->warning : NULL,
+        TABLE_4(t, nullptr, b->hash[0] ? b->hash : nullptr, b->warning[0] ? b->warning : nullptr,
                 b->has_extra_accounts || facts->has_extra_accounts ? "yes" : "no");
     }
     /* These come last, because a name may equal an id, and a host takes the first row with it. */

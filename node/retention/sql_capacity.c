@@ -73,7 +73,7 @@ static void capacity_check_holds(struct capacity_check *c)
             capacity_put(
                 c, "hold", GRADE_WARN,
                 "%s holds files for %s, but its limit of %s is reached after %s. It needs a --hold-max above %s",
-                holds_name(a, NULL).text, TIME(a->hold.seconds), SIZE(max),
+                holds_name(a, nullptr).text, TIME(a->hold.seconds), SIZE(max),
                 TIME(binlog_rate_seconds(c->rate, max)), SIZE(needed));
         }
     }

@@ -21,7 +21,7 @@ static void put_place(const struct control *control, const struct user_account *
                                       : "no reader yet");
     table_text(table, file);
     table_number_if(table, is_held, holds_bytes(cluster_state(control->cluster), p));
-    table_text(table, is_held && !is_connected ? until : NULL);
+    table_text(table, is_held && !is_connected ? until : nullptr);
 }
 
 void sql_show_holds(struct sql_call *call)

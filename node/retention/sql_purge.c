@@ -128,7 +128,7 @@ static void purge_members_reported(void *arg)
     } else if (request && !find->asked.name[0]) { /* there are no files */
         reply_ok(&request->reply);
     } else if (request) {
-        find->request = NULL;
+        find->request = nullptr;
         control_change(find->control, request, build_purge, &find->asked, sizeof find->asked);
     }
     end_find(find);
@@ -183,7 +183,7 @@ void sql_purge_stop(struct control *control)
         struct purge_find *find = control->retention->purges;
         struct sql_request *request = find->request;
         control->retention->purges = find->next;
-        find->request = NULL;
+        find->request = nullptr;
         control_reply_closing(request, false);
     }
 }
@@ -207,7 +207,7 @@ void sql_purge_logs(struct sql_call *call)
     uint32_t time = 0;
     size_t at;
     uint64_t era = 0;
-    const char *to = NULL;
+    const char *to = nullptr;
     if (sql_take_word(call, "ERA")) {
         sql_read_number(call, &era);
     }

@@ -23,7 +23,7 @@ static int find_first_file(const struct filelist *files, struct gtid_set *backup
             break;
         }
         gtid_set_free(*before);
-        *before = NULL;
+        *before = nullptr;
         rv = filelist_before(files, --*at, before, em);
     }
     return rv;
@@ -60,11 +60,11 @@ void sql_show_restore(struct sql_call *call)
         return;
     }
     LOCAL_GTIDS(backup) = gtid_set_new(sql_is_mariadb(call) ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     size_t at = 0;
     int rv = gtid_set_parse(backup, text, strlen(text), &em);
     if (!rv) {
-        rv = !sub || search_end(sub, &end, NULL)
+        rv = !sub || search_end(sub, &end, nullptr)
                  ? E_NOTFOUND
                  : find_first_file(sub->fileset->files, backup, &at, &before, &em);
     }

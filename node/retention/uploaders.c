@@ -26,7 +26,7 @@ const struct uploaders *uploaders_known(const struct control *control)
     const struct uploaders *u = &control->retention->uploaders;
     bool is_current = u->term == cluster_term(control->cluster) &&
                       u->epoch == state_archive(cluster_state(control->cluster))->epoch;
-    return is_current ? u : NULL;
+    return is_current ? u : nullptr;
 }
 
 struct uploaders *uploaders_current(struct control *control)
@@ -88,7 +88,7 @@ static void choose_uploader(const struct control *control, struct uploaders *u)
 {
     uint64_t self = cluster_id(control->cluster);
     bool is_working = uploaders_state(control, u->chosen) == UPLOADER_UPLOADING;
-    const struct uploader *best = NULL;
+    const struct uploader *best = nullptr;
     for (const struct uploader *m = u->all; m < u->all + CLUSTER_MEMBERS_MAX; m++) {
         if (uploaders_state(control, m->id) == UPLOADER_READY &&
             (!best || uploader_rank(control, m) < uploader_rank(control, best))) {

@@ -160,7 +160,7 @@ static int cross_era(struct dump *d, struct errmsg *em)
     rv = rv ? rv : iterator_find_new(d->next_era, em);
     if (rv > 0) {
         dump_read_from(d, d->next_era);
-        d->next_era = NULL;
+        d->next_era = nullptr;
     }
     return rv;
 }
@@ -334,7 +334,7 @@ void dump_rest(struct dump *d)
     wire_rest(d->session->wire);
     if (d->moved) {
         d->moved = false;
-        dump_note(d, NOTE_DUMP_MOVED, NULL);
+        dump_note(d, NOTE_DUMP_MOVED, nullptr);
     }
 }
 
@@ -406,7 +406,7 @@ static void dump_continue(struct dump *d)
         /* This dump stops at the end of the node's log, so the node catches up with the leader
          * first. */
         dump_enter(d, DUMP_CATCHING_UP);
-        dump_note(d, NOTE_DUMP_WAITS, NULL);
+        dump_note(d, NOTE_DUMP_WAITS, nullptr);
     } else {
         dump_enter(d, DUMP_OPENING);
         dump_send_events(d);
@@ -417,7 +417,7 @@ static void dump_judge_replica(struct dump *d)
 {
     if (d->mode == DUMP_BY_GTIDS && d->session->worker->host->judge &&
         !gtid_set_is_empty(d->have) && d->server_id && !d->limit.era) {
-        dump_note(d, NOTE_DUMP_ASKS, NULL);
+        dump_note(d, NOTE_DUMP_ASKS, nullptr);
     } else {
         dump_continue(d);
     }
@@ -478,7 +478,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     audit_dump(d);
     LIST_INSERT_HEAD(&s->worker->dumps, d, link);
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
-    dump_note(d, NOTE_DUMP_BEGINS, NULL);
+    dump_note(d, NOTE_DUMP_BEGINS, nullptr);
     if (!dump_filter_checks_server(d)) {
         dump_judge_replica(d);
     }
@@ -594,7 +594,7 @@ void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead
 void dump_close(struct dump *d)
 {
     struct worker *w = d->session->worker;
-    dump_note(d, NOTE_DUMP_ENDS, NULL);
+    dump_note(d, NOTE_DUMP_ENDS, nullptr);
     LIST_REMOVE(d, link);
     atomic_fetch_sub(&w->host->counters->queued, d->queued);
     d->queued = 0;
@@ -602,7 +602,7 @@ void dump_close(struct dump *d)
     env_timer_close(&d->pause);
     iterator_close(d->iterator);
     iterator_close(d->next_era);
-    d->iterator = d->next_era = NULL;
+    d->iterator = d->next_era = nullptr;
     env_log(w->env, d->is_search ? ENV_DEBUG : ENV_INFO,
             "dump ends id=%lu peer=%s server_id=%lu file=%s position=%llu events=%llu",
             (unsigned long)d->session->sql.connection_id, d->session->peer,

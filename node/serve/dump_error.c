@@ -95,7 +95,7 @@ static void put_dump_error(struct dump *d, unsigned code, enum error_place how, 
             "dump fails id=%lu who=%s server_id=%lu code=%u why=\"%.1200s\"",
             (unsigned long)d->session->sql.connection_id, session_name(d->session).text,
             (unsigned long)d->server_id, code, text);
-    put_err(d->session->wire, code, NULL, "%s%s", text, place);
+    put_err(d->session->wire, code, nullptr, "%s%s", text, place);
 }
 
 /* Sends the error after which a replica stops, and ends the dump. */
@@ -143,9 +143,10 @@ void dump_fail_purged(struct dump *d)
         return;
     }
     const struct fileset *fileset = d->session->worker->sub.fileset;
-    LOCAL_GTIDS(missing) = NULL;
+    LOCAL_GTIDS(missing) = nullptr;
     if (fileset && fileset->n > 0) {
-        (void)filelist_before(fileset->files, filelist_after_gap(fileset->files), &missing, NULL);
+        (void)filelist_before(fileset->files, filelist_after_gap(fileset->files), &missing,
+                              nullptr);
     }
     missing = missing ? missing : gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_BUF(have, DUMP_ARTIFICIAL_MAX);
@@ -245,9 +246,9 @@ void dump_drop(struct dump *d, int code, const struct errmsg *em)
             em->text);
     /* no error packet can be sent in the middle of an event */
     if (code == ITERATOR_CORRUPT && !d->left) {
-        put_err(d->session->wire, ER_UNKNOWN, NULL, MSG_FILE_IS_DAMAGED, em->text);
+        put_err(d->session->wire, ER_UNKNOWN, nullptr, MSG_FILE_IS_DAMAGED, em->text);
     } else if (code == ITERATOR_UNAVAILABLE && !d->left) {
-        put_err(d->session->wire, ER_UNKNOWN, NULL, "%.480s", em->text);
+        put_err(d->session->wire, ER_UNKNOWN, nullptr, "%.480s", em->text);
     }
     session_send_and_end(d->session);
 }

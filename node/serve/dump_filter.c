@@ -48,7 +48,7 @@ bool dump_filter_open(struct dump *d)
     d->session->sql.view = d->session->worker->view; /* as before each statement */
     struct filter_options options = {.tables = sql_session_tables(&d->session->sql)};
     d->filter_asked = filter_of_account(d->session);
-    options.omitted_rows = d->filter_asked.omits_rows ? d->filter_asked.tables : NULL;
+    options.omitted_rows = d->filter_asked.omits_rows ? d->filter_asked.tables : nullptr;
     options.omits_others = d->filter_asked.omits_others;
     d->is_server = is_mysql_server(d) || is_mariadb_server(d);
     options.keeps_sizes = is_mysql_server(d) && d->mode == DUMP_BY_POSITION;
@@ -94,7 +94,7 @@ bool dump_filter_checks_server(struct dump *d)
         return false;
     }
     char text[64];
-    struct sql_statement *statement = NULL;
+    struct sql_statement *statement = nullptr;
     struct reply reply = {};
     struct sql_session node = {.env = s->env,
                                .view = s->worker->view,

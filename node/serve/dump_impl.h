@@ -289,7 +289,7 @@ bool dump_filter_must_wait(const struct dump *d);
       SAME("Failed to replace binlog checkpoint or gtid list event with dummy: too small event.")) \
     X(DUPLICATE, PLACE_ALL, \
       "A replica with the same server_uuid/server_id as this replica has connected to the source", \
-      NULL, "A slave with the same server_uuid/server_id is already connected")
+      nullptr, "A slave with the same server_uuid/server_id is already connected")
 
 enum dump_error {
 #define DUMP_ERROR_ENUM(name, ...) DUMP_ERROR_##name,

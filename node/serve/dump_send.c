@@ -219,7 +219,7 @@ static bool is_left_out(struct dump *d, const struct iterator_event *ev)
         size_t n;
         struct event_gtid g;
         const struct event_format *format = iterator_format(d->iterator, &fde, &n);
-        if (format && event_gtid_read(format, ev->bytes, ev->n, &g, NULL) == 0) {
+        if (format && event_gtid_read(format, ev->bytes, ev->n, &g, nullptr) == 0) {
             bool has = d->mode == DUMP_BY_POSITION_AND_GTIDS && g.gtid.flavour == FLAVOUR_MYSQL &&
                        gtid_set_contains(d->have, &g.gtid);
             d->leaving_out = has || (d->skip_tagged && g.gtid.tag[0]) ||
@@ -241,9 +241,9 @@ static void update_gtid_state(struct dump *d, const struct iterator_event *ev,
 {
     struct event_gtid g;
     if (ev->type == EVENT_GTID_LIST) {
-        (void)event_gtid_list_read(format, ev->bytes, ev->n, d->state, NULL, NULL);
+        (void)event_gtid_list_read(format, ev->bytes, ev->n, d->state, nullptr, nullptr);
     } else if (ev->type == EVENT_MARIADB_GTID &&
-               event_gtid_read(format, ev->bytes, ev->n, &g, NULL) == 0) {
+               event_gtid_read(format, ev->bytes, ev->n, &g, nullptr) == 0) {
         (void)gtid_set_add(d->state, &g.gtid);
     }
 }

@@ -51,7 +51,7 @@ static bool split_name(const char *name, size_t *base, unsigned long long *numbe
         return false;
     }
     *base = (size_t)(dot - name);
-    *number = strtoull(dot + 1, NULL, 10);
+    *number = strtoull(dot + 1, nullptr, 10);
     return true;
 }
 
@@ -85,7 +85,7 @@ static void wait_for_place(struct dump *d, const struct errmsg *why)
                 (unsigned long)d->session->sql.connection_id, d->session->peer, d->file,
                 (unsigned long long)d->position, why->text);
         dump_enter(d, DUMP_NO_PLACE);
-        dump_note(d, NOTE_DUMP_MOVED, NULL);
+        dump_note(d, NOTE_DUMP_MOVED, nullptr);
         dump_put_rotate(d, d->named_era, d->file, d->position);
     }
 }
@@ -110,7 +110,7 @@ void dump_put_stand_in(struct dump *d)
                                     &iterator, &em);
     if (!rv) {
         rv = iterator_next(iterator, &ev, &em);
-        const struct event_format *format = rv > 0 ? iterator_format(iterator, &fde, &n) : NULL;
+        const struct event_format *format = rv > 0 ? iterator_format(iterator, &fde, &n) : nullptr;
         if (format && (format->checksum == CHECKSUM_NONE || d->knows_checksums)) {
             dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
             dump_enter(d, DUMP_NO_PLACE_FORMAT);
@@ -179,7 +179,7 @@ static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
 static bool has_first_transaction(struct dump *d)
 {
     enum { EVENTS_MAX = 8 }; /* the GTID event is among the first events of a file */
-    struct iterator *iterator = NULL;
+    struct iterator *iterator = nullptr;
     struct iterator_event ev;
     uint64_t era, offset;
     const char *file;
@@ -197,8 +197,8 @@ static bool has_first_transaction(struct dump *d)
         size_t n;
         struct event_gtid g;
         if (event_is_gtid(ev.type)) {
-            has = event_gtid_read(iterator_format(iterator, &fde, &n), ev.bytes, ev.n, &g, NULL) ==
-                      0 &&
+            has = event_gtid_read(iterator_format(iterator, &fde, &n), ev.bytes, ev.n, &g,
+                                  nullptr) == 0 &&
                   g.gtid.flavour == FLAVOUR_MYSQL && gtid_set_contains(d->have, &g.gtid);
             break;
         }
@@ -247,7 +247,7 @@ static void iterator_opened(struct dump *d)
     d->at_era = era;
     snprintf(d->at_file, sizeof d->at_file, "%s", file);
     d->at = offset;
-    dump_note(d, NOTE_DUMP_MOVED, NULL);
+    dump_note(d, NOTE_DUMP_MOVED, nullptr);
     dump_put_rotate(d, era, file, offset);
     const struct event_format *format = iterator_format(d->iterator, &fde, &n);
     if (!dump_is_over(d) && offset > EVENT_MAGIC_SIZE && format) {
@@ -311,7 +311,7 @@ static const char *replica_variable(const struct session *s, const char *newer, 
 
 static unsigned long long parse_number(const char *value)
 {
-    return value ? strtoull(value, NULL, 10) : 0;
+    return value ? strtoull(value, nullptr, 10) : 0;
 }
 
 static void read_replica_variables(struct dump *d, bool mariadb_log)
@@ -326,7 +326,7 @@ static void read_replica_variables(struct dump *d, bool mariadb_log)
     d->semi_sync =
         parse_number(replica_variable(s, "rpl_semi_sync_replica", "rpl_semi_sync_slave")) > 0;
     d->capability = (unsigned)parse_number(sql_vars_get(s->sql.vars, "mariadb_slave_capability"));
-    d->knows_checksums = checksum != NULL;
+    d->knows_checksums = checksum != nullptr;
     d->checksum = CHECKSUM_NONE;
     if (checksum && (strcasecmp(checksum, "CRC32") == 0 ||
                      (mariadb_log && strcasecmp(checksum, "NONE") != 0))) {
@@ -354,9 +354,9 @@ void dump_free(struct dump *d)
 /* Answers with an error. There is no dump, and the session goes on. */
 static struct dump *refuse_dump(struct dump *d, unsigned code, const char *text)
 {
-    put_err_text(d->session->wire, code, NULL, text);
+    put_err_text(d->session->wire, code, nullptr, text);
     dump_free(d);
-    return NULL;
+    return nullptr;
 }
 
 static struct dump *read_mysql_gtids(struct dump *d, const struct binlog_dump *asked)
@@ -366,7 +366,7 @@ static struct dump *read_mysql_gtids(struct dump *d, const struct binlog_dump *a
     d->have = gtid_set_new(FLAVOUR_MYSQL);
     d->mode = asked->file[0] ? DUMP_BY_POSITION_AND_GTIDS : DUMP_BY_GTIDS;
     d->skip_tagged = asked->flags & DUMP_SKIP_TAGGED;
-    if (gtid_set_decode(d->have, &c, NULL) || !cur_done(&c)) {
+    if (gtid_set_decode(d->have, &c, nullptr) || !cur_done(&c)) {
         return refuse_dump(d, ER_MALFORMED_GTID_ENCODING, "Malformed GTID set encoding.");
     }
     return d;
@@ -391,7 +391,7 @@ static struct dump *read_mariadb_position(struct dump *d, const char *text)
     d->state = gtid_set_new(FLAVOUR_MARIADB);
     d->mode = DUMP_BY_GTIDS;
     d->created_0 = d->position > EVENT_MAGIC_SIZE;
-    if (gtid_set_parse(d->have, text, strlen(text), NULL) || !is_mariadb_position(d->have)) {
+    if (gtid_set_parse(d->have, text, strlen(text), nullptr) || !is_mariadb_position(d->have)) {
         return refuse_dump(d, ER_BAD_GTID_LIST, "Could not parse GTID list");
     }
     const char *until = sql_vars_get(d->session->sql.vars, "slave_until_gtid");
@@ -451,19 +451,19 @@ struct dump *dump_new(struct session *s, const struct packet *p)
     struct binlog_dump asked;
     struct errmsg em = {""};
     if (command_binlog_dump(p, &asked, &em)) {
-        put_err(s->wire, ER_MALFORMED_PACKET, NULL, "Malformed communication packet.");
-        return NULL;
+        put_err(s->wire, ER_MALFORMED_PACKET, nullptr, "Malformed communication packet.");
+        return nullptr;
     }
     if (!(s->sql.roles & (ROLE_REPLICA | (search_position_of(s) ? ROLE_ADMIN : 0)))) {
         session_note_access(s, "DUMP BINLOG", true);
         put_err(
-            s->wire, ER_SPECIFIC_ACCESS_DENIED, NULL,
+            s->wire, ER_SPECIFIC_ACCESS_DENIED, nullptr,
             "Access denied; you need (at least one of) the REPLICATION SLAVE privilege(s) for this operation");
-        return NULL;
+        return nullptr;
     }
     struct dump *d = read_request(s, &asked);
     if (!d) {
-        return NULL;
+        return nullptr;
     }
     if (!dump_filter_open(d)) {
         return refuse_dump(
@@ -474,7 +474,7 @@ struct dump *dump_new(struct session *s, const struct packet *p)
     s->gtid_bytes = d->have ? 2 * gtid_set_memory(d->have) : 0;
     if (!session_may_use(s, 0)) {
         dump_free(d);
-        return NULL;
+        return nullptr;
     }
     return d;
 }

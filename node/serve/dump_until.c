@@ -21,7 +21,7 @@ bool dump_until_set(struct dump *d, const char *text)
     size_t at = 0;
     bool newest;
     d->until_all = gtid_set_new(FLAVOUR_MARIADB);
-    if (gtid_set_parse(d->until_all, text, strlen(text), NULL)) {
+    if (gtid_set_parse(d->until_all, text, strlen(text), nullptr)) {
         return false;
     }
     d->until = mem_array(gtid_set_intervals(d->until_all) + 1, sizeof *d->until);

@@ -12,7 +12,7 @@ static struct refused_client *refused_find(struct refused *r, const char *user, 
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void refused_add(struct refused *r, const char *user, const char *host, uint64_t now)
@@ -46,5 +46,5 @@ const struct refused_client *refused_next(const struct refused *r, size_t *at, u
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }

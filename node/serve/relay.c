@@ -111,7 +111,7 @@ static void finish_command(struct relay *r, bool on_node)
     if (!(r->session->status & STATUS_IN_TRANSACTION)) {
         relay_hold_dumps(r, false);
     }
-    session_relayed(r->session, on_node ? &p : NULL);
+    session_relayed(r->session, on_node ? &p : nullptr);
 }
 
 /* ---- forwarding ---- */
@@ -198,7 +198,7 @@ static void end_wait(struct relay *r)
 static void wait_answered(void *owner, int status, const struct result *result)
 {
     struct relay *r = owner;
-    const char *outcome = status ? NULL : result_value(result, 0, 0, NULL);
+    const char *outcome = status ? nullptr : result_value(result, 0, 0, nullptr);
     if (session_is_over(r->session)) {
         return;
     }
@@ -235,10 +235,10 @@ static void position_answered(void *owner, int status, const struct result *resu
 {
     struct relay *r = owner;
     size_t n = 0;
-    const char *text = status ? NULL : result_value(result, 0, 0, &n);
+    const char *text = status ? nullptr : result_value(result, 0, 0, &n);
     gtid_set_free(r->applied);
     r->applied = gtid_set_new(client_dialect(r->client).flavour);
-    if (!text || gtid_set_parse(r->applied, text, n, NULL)) {
+    if (!text || gtid_set_parse(r->applied, text, n, nullptr)) {
         relay_fail(r, "%s does not tell its GTIDs: %s", relay_address(r).text, result->message);
     } else if (!session_is_over(r->session)) {
         ask_for_confirmation(r);
@@ -260,7 +260,7 @@ static int find_place(struct store_sub *files, const struct gtid_set *have,
                       struct sql_position *position, struct errmsg *em)
 {
     const struct fileset_entry *newest;
-    struct iterator *iterator = NULL;
+    struct iterator *iterator = nullptr;
     uint64_t era, end;
     const char *file;
     int rv = store_sub_visible_end(files, &newest, &end) ? 0 : ITERATOR_NOT_YET;
@@ -384,7 +384,7 @@ void relay_answered(struct relay *r, const struct assignment_answer *answer)
 static enum relay_route route_of_statement_id(struct relay *r, const struct packet *p)
 {
     uint32_t id;
-    bool is_relayed = r->phase == RELAY_IDLE && !statement_id(p, &id, NULL) &&
+    bool is_relayed = r->phase == RELAY_IDLE && !statement_id(p, &id, nullptr) &&
                       (id == STATEMENT_LAST ? r->last_prepared_is_relayed : id <= FIRST_ID_OF_NODE);
     return !is_relayed                          ? ROUTE_NODE
            : packet_kind(p) == COM_STMT_EXECUTE ? ROUTE_ROWS
@@ -397,8 +397,8 @@ static enum relay_route route_of_command(struct relay *r, const struct packet *p
     size_t n;
     switch (packet_kind(p)) {
     case COM_QUERY:
-        return command_query(p, r->session->caps, &text, &n, NULL) ? ROUTE_NODE
-                                                                   : relay_route_of(text, n);
+        return command_query(p, r->session->caps, &text, &n, nullptr) ? ROUTE_NODE
+                                                                      : relay_route_of(text, n);
     case COM_STMT_PREPARE: return relay_route_of((const char *)p->data + 1, p->len - 1);
     case COM_STMT_EXECUTE:
     case COM_STMT_FETCH:
@@ -426,7 +426,7 @@ static bool refuse_command(struct relay *r, const struct packet *p)
         relay_fail(r, "a command has %zu bytes, and the limit is %d", p->len, SQL_TEXT_MAX);
     } else if (r->route == ROUTE_REFUSED) {
         session_note_access(r->session, "RELAY (not a read)", true);
-        put_err_text(wire, ER_NOT_SUPPORTED_YET, NULL, MSG_NOT_RELAYED);
+        put_err_text(wire, ER_NOT_SUPPORTED_YET, nullptr, MSG_NOT_RELAYED);
     } else if (packet_kind(p) == COM_STMT_PREPARE && is_lock) {
         put_err_text(wire, ER_UNSUPPORTED_PS, "HY000", "the relay does not prepare locks");
     } else {
@@ -439,7 +439,7 @@ bool relay_take_command(struct relay *r, const struct packet *p)
 {
     struct session *s = r->session;
     unsigned kind = packet_kind(p);
-    s->sql.position = NULL;
+    s->sql.position = nullptr;
     r->route = route_of_command(r, p);
     if (kind == COM_STMT_PREPARE) {
         r->last_prepared_is_relayed = r->route != ROUTE_NODE;

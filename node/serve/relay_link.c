@@ -218,10 +218,11 @@ static void link_grants_answered(void *owner, int status, const struct result *r
 static void link_identity_answered(void *owner, int status, const struct result *result)
 {
     struct relay *r = owner;
-    const char *id = result_value(result, 0, 0, NULL), *offline = result_value(result, 0, 1, NULL);
+    const char *id = result_value(result, 0, 0, nullptr),
+               *offline = result_value(result, 0, 1, nullptr);
     if (status || !id || !offline) {
         try_other_server(r, FAULT_ACCOUNT, "%s", result->message);
-    } else if (strtoul(id, NULL, 10) != r->server.server_id) {
+    } else if (strtoul(id, nullptr, 10) != r->server.server_id) {
         try_other_server(r, FAULT_SERVER, "it has the server_id %.10s instead of %lu", id,
                          (unsigned long)r->server.server_id);
     } else if (strcmp(offline, "0") != 0) {

@@ -37,24 +37,12 @@ static const struct {
 
 /* The beginnings of the variables and functions that describe the binlog, and of the user variables
  * with which a replica prepares its dump. */
-static const char *const BINLOG_NAMES[] = {"gtid",
-                                           "binlog",
-                                           "log_bin",
-                                           "log_slave_",
-                                           "log_replica_",
-                                           "enforce_gtid",
-                                           "server_id",
-                                           "server_uuid",
-                                           "rpl_semi_sync",
-                                           "master_",
-                                           "source_",
-                                           "slave_",
-                                           "replica_",
-                                           "mariadb_slave",
-                                           "skip_replication",
-                                           "wait_for_executed",
-                                           "holdfast_",
-                                           NULL};
+static const char *const BINLOG_NAMES[] = {
+    "gtid",          "binlog",        "log_bin",          "log_slave_",
+    "log_replica_",  "enforce_gtid",  "server_id",        "server_uuid",
+    "rpl_semi_sync", "master_",       "source_",          "slave_",
+    "replica_",      "mariadb_slave", "skip_replication", "wait_for_executed",
+    "holdfast_",     nullptr};
 
 static bool is_word_byte(char c)
 {
@@ -74,7 +62,7 @@ static size_t head_length(const char *text, size_t n)
     for (int words = 0; at < n && words < WORDS_MAX;) {
         bool is_comment = has_at(text, n, at, "/*") && !has_at(text, n, at, "/*!") &&
                           !has_at(text, n, at, "/*M!");
-        const char *end = is_comment ? memmem(text + at + 2, n - at - 2, "*/", 2) : NULL;
+        const char *end = is_comment ? memmem(text + at + 2, n - at - 2, "*/", 2) : nullptr;
         if (end) {
             at = (size_t)(end - text) + 2;
         } else if (isspace((unsigned char)text[at])) {
@@ -120,7 +108,7 @@ static bool is_binlog_name(const char *name)
     while (*prefix && strncasecmp(name, *prefix, strlen(*prefix)) != 0) {
         prefix++;
     }
-    return *prefix != NULL;
+    return *prefix != nullptr;
 }
 
 /* SHOW VARIABLES has its names in strings, or in parameters, which may turn out to be any name. */
@@ -236,7 +224,7 @@ enum relay_route relay_route_of(const char *text, size_t n)
     if (!head_tokens.n || (is_readable && !trim_to_one_statement(&all))) {
         route = !head_tokens.n && length < n && text[length] == '(' ? ROUTE_ROWS : ROUTE_REFUSED;
     } else {
-        route = refine_route(route, &head, is_readable ? &all : NULL);
+        route = refine_route(route, &head, is_readable ? &all : nullptr);
     }
     if (is_readable) {
         sql_tokens_free(&all);

@@ -269,7 +269,7 @@ static void for_each_parked(struct serve *serve,
                             void (*each)(void *serve, struct env_socket *socket))
 {
     struct parked_connection *all = serve->parked;
-    serve->parked = NULL;
+    serve->parked = nullptr;
     serve->last_parked = &serve->parked;
     serve->n_parked = 0;
     while (all) {
@@ -419,7 +419,7 @@ static void tell_held_gtids(struct serve *serve, uint32_t connection_id)
 {
     const struct state *state = cluster_state(serve->host.cluster);
     order_worker(serve, ORDER(.kind = ORDER_HELD, .connection_id = connection_id,
-                              .gtids = state->executed ? gtid_set_copy(state->executed) : NULL));
+                              .gtids = state->executed ? gtid_set_copy(state->executed) : nullptr));
 }
 
 static void name_slot(struct serve *serve, const struct serve_replica *who)
@@ -555,7 +555,7 @@ void serve_judge(struct serve *serve, uint32_t connection_id, enum serve_verdict
 
 bool serve_has_session(struct serve *serve, uint32_t connection_id)
 {
-    return *find_slot(serve, connection_id) != NULL;
+    return *find_slot(serve, connection_id) != nullptr;
 }
 
 const char *serve_owner(struct serve *serve, uint32_t connection_id, bool *dumps)
@@ -563,7 +563,7 @@ const char *serve_owner(struct serve *serve, uint32_t connection_id, bool *dumps
     const struct session_slot *slot = *find_slot(serve, connection_id);
     const struct connected_replica *dump = *find_connected_replica(serve, connection_id);
     *dumps = dump && !dump->ending;
-    return !slot ? NULL : slot->user ? slot->user : "";
+    return !slot ? nullptr : slot->user ? slot->user : "";
 }
 
 void serve_kill(struct serve *serve, uint32_t connection_id)
@@ -715,11 +715,11 @@ static void close_listeners(struct serve *serve)
     for_each_parked(serve, close_parked_socket);
     if (serve->tcp) {
         env_listener_close(serve->tcp);
-        serve->tcp = NULL;
+        serve->tcp = nullptr;
     }
     if (serve->local) {
         env_listener_close(serve->local);
-        serve->local = NULL;
+        serve->local = nullptr;
     }
 }
 
@@ -756,14 +756,14 @@ int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socke
     atomic_init(&serve->anchor->refs, 1);
     serve->anchor->serve = serve;
     serve->anchor->throttle = throttle_new();
-    pthread_mutex_init(&serve->anchor->throttle_lock, NULL);
+    pthread_mutex_init(&serve->anchor->throttle_lock, nullptr);
     serve->anchor->budget.connections_max = serve->sessions_max;
     serve_set_limits(serve, &(struct serve_limits){});
     int rv = open_listeners(serve, tcp, socket, em);
     if (rv) {
         close_listeners(serve);
         serve_free(serve);
-        serve = NULL;
+        serve = nullptr;
     }
     *out = serve;
     return rv;
@@ -773,7 +773,7 @@ int serve_open(const struct serve_host *host, struct store *store, struct view *
                struct serve **out, struct errmsg *em)
 {
     struct serve *serve = *out;
-    *out = NULL;
+    *out = nullptr;
     serve->host = *host;
     int rv = spawn_workers(serve, store, view, em);
     if (rv) {
@@ -813,7 +813,7 @@ void serve_close(struct serve *serve, void (*closed)(void *arg), void *arg)
     serve->closed = closed;
     serve->closed_arg = arg;
     serve->closing = serve->n_workers;
-    serve->anchor->serve = NULL;
+    serve->anchor->serve = nullptr;
     close_listeners(serve);
     for (unsigned i = 0; i < serve->n_workers; i++) {
         worker_order(serve->workers[i], ORDER(.kind = ORDER_CLOSE));

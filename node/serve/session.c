@@ -112,7 +112,7 @@ static void note_login(const struct session *s, enum serve_note_kind kind, const
     snprintf(who.user, sizeof who.user, "%s", user);
     snprintf(who.peer, sizeof who.peer, "%s", s->peer);
     snprintf(who.host, sizeof who.host, "%.63s", s->sql.host);
-    session_note(s->worker, kind, &who, NULL);
+    session_note(s->worker, kind, &who, nullptr);
 }
 
 static void count_failed_login(struct session *s, const char *why)
@@ -156,7 +156,7 @@ static const struct user_account *find_login_account(const struct session *s, co
     const struct user_account *account = view_user(s->worker->view, user, s->sql.host);
     bool barred = account &&
                   (account->locked || (account->require_tls && !wire_tls(s->wire) && !s->is_local));
-    return barred ? NULL : account;
+    return barred ? nullptr : account;
 }
 
 static int lookup_account_secret(void *arg, const char *user, struct account_secret *out)
@@ -175,7 +175,7 @@ static int lookup_account_secret(void *arg, const char *user, struct account_sec
 /* NULL: the session is root's on the local socket, or its account was dropped. */
 static const struct user_account *session_account(const struct session *s)
 {
-    return s->sql.by_socket ? NULL
+    return s->sql.by_socket ? nullptr
                             : view_account(s->worker->view, s->sql.user, s->sql.account_host);
 }
 
@@ -197,7 +197,7 @@ static bool password_was_rotated(const struct session *s, const struct user_acco
 
 static bool adopt_account(struct session *s, const struct server_auth_result *r)
 {
-    const struct user_account *account = r->by_socket ? NULL : find_login_account(s, r->user);
+    const struct user_account *account = r->by_socket ? nullptr : find_login_account(s, r->user);
     if (!r->by_socket && (!account || password_was_rotated(s, account))) {
         return false; /* the account was changed while the client answered */
     }
@@ -226,7 +226,7 @@ static void admit_client(struct session *s)
         return;
     }
     server_auth_free(s->auth);
-    s->auth = NULL;
+    s->auth = nullptr;
     wire_set_max_packet(s->wire, s->sql.roles & ROLE_REPLICA ? REPLICA_PACKET_MAX : PACKET_MAX);
 }
 
@@ -235,7 +235,7 @@ static void admit_client(struct session *s)
 static uint32_t server_of_account(const char *user)
 {
     const char *number = strrchr(user, '_');
-    uint32_t server_id = number ? (uint32_t)strtoul(number + 1, NULL, 10) : 0;
+    uint32_t server_id = number ? (uint32_t)strtoul(number + 1, nullptr, 10) : 0;
     char replica[32], gate[32];
     snprintf(replica, sizeof replica, REPLICA_USER_FORMAT, server_id);
     snprintf(gate, sizeof gate, GATE_USER_FORMAT, server_id);
@@ -331,7 +331,7 @@ static enum guesser_trust trust_of_client(const struct session *s, const char *u
     const struct record *known = records_find(&s->worker->view->records, &key);
     struct env_addr home;
     /* A worker resolves no names, so a server that is known by one may be at any address. */
-    return known && !s->is_local && !env_addr_parse(known->server.address, 0, &home, NULL) &&
+    return known && !s->is_local && !env_addr_parse(known->server.address, 0, &home, nullptr) &&
                    (!host_is_numeric(home.host) || !strcmp(home.host, s->sql.host))
                ? GUESSER_SERVER_AT_HOME
                : GUESSER_SERVER;
@@ -535,10 +535,10 @@ static void session_change_user(struct session *s, const struct packet *p)
     }
     session_close_statements(s);
     sql_vars_free(s->sql.vars);
-    s->sql.vars = NULL;
+    s->sql.vars = nullptr;
     s->sql.roles = 0;
     mem_free(s->registered);
-    s->registered = NULL;
+    s->registered = nullptr;
     session_enter(s, SESSION_LOGIN);
 }
 
@@ -560,14 +560,14 @@ static int register_replica(struct session *s, const struct packet *p, struct er
     struct register_slave r;
     int rv = command_register_slave(p, &r, em);
     if (rv == E_TOOBIG) {
-        put_err_text(s->wire, ER_UNKNOWN, NULL, em->text);
+        put_err_text(s->wire, ER_UNKNOWN, nullptr, em->text);
         return 0;
     }
     if (rv) {
         return rv;
     }
     if (!(s->sql.roles & ROLE_REPLICA)) {
-        put_err(s->wire, ER_ACCESS_DENIED, NULL,
+        put_err(s->wire, ER_ACCESS_DENIED, nullptr,
                 "Access denied for user '%s'@'%s' (using password: YES)", s->sql.user, s->sql.host);
         return 0;
     }
@@ -591,7 +591,7 @@ static int begin_feed(struct session *s, const struct packet *p)
         session_become_feed(s, server_id);
     } else {
         session_note_access(s, "FEED", true);
-        put_err(s->wire, ER_ACCESS_DENIED, NULL,
+        put_err(s->wire, ER_ACCESS_DENIED, nullptr,
                 "Access denied; this needs the account " GATE_USER_FORMAT, server_id);
     }
     return 0;
@@ -627,17 +627,17 @@ static void session_command(struct session *s, const struct packet *p)
     case COM_SET_OPTION: rv = take_set_option(s, p, &em); break;
     case COM_FIELD_LIST:
         put_err_text(
-            s->wire, ER_NOT_SUPPORTED_YET, NULL,
+            s->wire, ER_NOT_SUPPORTED_YET, nullptr,
             "a node cannot list fields; use SHOW COLUMNS and the relay: holdfast user set NAME --relay");
         break;
     case COM_REGISTER_SLAVE: rv = register_replica(s, p, &em); break;
     case COM_FEED: rv = begin_feed(s, p); break;
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: dump_begin(s, p); break;
-    default: put_err(s->wire, ER_UNKNOWN_COM, NULL, "Unknown command"); break;
+    default: put_err(s->wire, ER_UNKNOWN_COM, nullptr, "Unknown command"); break;
     }
     if (rv) {
-        put_err(s->wire, ER_MALFORMED_PACKET, NULL, "Malformed communication packet.");
+        put_err(s->wire, ER_MALFORMED_PACKET, nullptr, "Malformed communication packet.");
     }
     if (s->state == SESSION_READY) {
         wire_seq_reset(s->wire);
@@ -691,10 +691,10 @@ static void end_after_bad_packet(struct session *s, int code, const struct errms
         return;
     }
     if (code == E_TOOBIG) {
-        put_err(s->wire, ER_NET_PACKET_TOO_LARGE, NULL,
+        put_err(s->wire, ER_NET_PACKET_TOO_LARGE, nullptr,
                 "Got a packet bigger than 'max_allowed_packet' bytes");
     } else if (code == E_MALFORMED) {
-        put_err(s->wire, ER_NET_PACKETS_OUT_OF_ORDER, NULL, "Got packets out of order");
+        put_err(s->wire, ER_NET_PACKETS_OUT_OF_ORDER, nullptr, "Got packets out of order");
     }
     session_send_and_end(s);
 }
@@ -793,7 +793,7 @@ void session_relayed(struct session *s, const struct packet *for_node)
 
 void session_refuse(struct session *s)
 {
-    put_err(s->wire, ER_CON_COUNT, NULL, "Too many connections");
+    put_err(s->wire, ER_CON_COUNT, nullptr, "Too many connections");
     session_send_and_end(s);
 }
 
@@ -811,7 +811,7 @@ struct session *session_new(struct worker *worker, struct env_socket *socket,
     if (rv) {
         env_log(s->env, ENV_WARN, "connection dropped peer=%s why=\"%s\"", peer.text, err_text(rv));
         mem_free(s);
-        return NULL;
+        return nullptr;
     }
     s->peer = mem_str(peer.text);
     s->is_local = peer.is_local;

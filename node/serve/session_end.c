@@ -108,10 +108,10 @@ void session_end(struct session *s)
     }
     env_timer_close(&s->timer);
     if (s->stream) {
-        wire_gather_to(s->wire, NULL);
+        wire_gather_to(s->wire, nullptr);
         env_stream_close(s->stream);
     }
-    s->stream = NULL;
+    s->stream = nullptr;
     env_post(s->env, &s->end_msg);
 }
 
@@ -126,7 +126,7 @@ void session_become_feed(struct session *s, uint32_t server_id)
                           .server_id = server_id, .password_stamp = s->password_stamp);
         snprintf(n->feed->user, sizeof n->feed->user, "%s", s->sql.user);
         snprintf(n->feed->account_host, sizeof n->feed->account_host, "%s", s->sql.account_host);
-        s->stream = NULL;
+        s->stream = nullptr;
         s->wire = wire_new(0); /* our callers may still look at one */
         env_post(w->loop, &n->msg);
     }

@@ -39,7 +39,7 @@ static void put_reply_or_submit(struct session *s, enum sql_outcome outcome, str
 static void run_statement(struct session *s, const char *text, size_t n)
 {
     struct reply reply = {.kind = REPLY_OK};
-    struct sql_statement *statement = NULL;
+    struct sql_statement *statement = nullptr;
     /* the current view; a newer one may have arrived since the last statement */
     s->sql.view = s->worker->view;
     atomic_fetch_add_explicit(&s->worker->host->counters->questions, 1, memory_order_relaxed);
@@ -50,7 +50,7 @@ static void run_statement(struct session *s, const char *text, size_t n)
 void session_run_again(struct session *s, struct reply *told)
 {
     struct reply reply = {.kind = REPLY_OK};
-    struct sql_statement *statement = NULL;
+    struct sql_statement *statement = nullptr;
     s->sql.view = s->worker->view;
     enum sql_outcome outcome = s->worker->host->answer(&s->sql, told, &reply, &statement);
     put_reply_or_submit(s, outcome, &reply, statement);
@@ -82,7 +82,7 @@ void session_run_rest(struct session *s)
 
 void session_run(struct session *s, const char *text, size_t n, bool binary)
 {
-    size_t *ends = NULL;
+    size_t *ends = nullptr;
     size_t count = s->many && !binary ? sql_split(text, n, &ends) : 1;
     session_drop_rest(s);
     s->batch.binary = binary;
@@ -145,16 +145,16 @@ static void put_binary_cell(struct rowset *rs, uint8_t type, const char *cell, s
     uint64_t bits;
     uint32_t half;
     switch (type) {
-    case TYPE_SHORT: rowset_fixed(rs, strtoull(cell, NULL, 10), 2); break;
-    case TYPE_LONG: rowset_fixed(rs, strtoull(cell, NULL, 10), 4); break;
-    case TYPE_LONGLONG: rowset_fixed(rs, strtoull(cell, NULL, 10), 8); break;
+    case TYPE_SHORT: rowset_fixed(rs, strtoull(cell, nullptr, 10), 2); break;
+    case TYPE_LONG: rowset_fixed(rs, strtoull(cell, nullptr, 10), 4); break;
+    case TYPE_LONGLONG: rowset_fixed(rs, strtoull(cell, nullptr, 10), 8); break;
     case TYPE_DOUBLE:
-        value = strtod(cell, NULL);
+        value = strtod(cell, nullptr);
         memcpy(&bits, &value, sizeof value);
         rowset_fixed(rs, bits, sizeof value);
         break;
     case TYPE_FLOAT:
-        single = strtof(cell, NULL);
+        single = strtof(cell, nullptr);
         memcpy(&half, &single, sizeof single);
         rowset_fixed(rs, half, sizeof single);
         break;
@@ -207,12 +207,13 @@ void session_put_reply(struct session *s, struct reply *reply)
         struct ok_info info = {.affected = reply->affected,
                                .status = status,
                                .warnings = reply->warnings,
-                               .info = reply->message[0] ? reply->message : NULL};
+                               .info = reply->message[0] ? reply->message : nullptr};
         put_ok_info(s->wire, s->caps, &info);
         break;
     }
     case REPLY_ERROR:
-        put_err_text(s->wire, reply->code, reply->state[0] ? reply->state : NULL, reply->message);
+        put_err_text(s->wire, reply->code, reply->state[0] ? reply->state : nullptr,
+                     reply->message);
         break;
     case REPLY_ROWS:
         if (session_count_memory(s, table_bytes_held(reply->table))) {
@@ -280,7 +281,7 @@ static void drop_long_data(struct session *s, struct prepared *p)
         buf_free(&p->given[i]);
     }
     mem_free(p->given);
-    p->given = NULL;
+    p->given = nullptr;
     p->too_large = false;
 }
 
@@ -351,13 +352,13 @@ int session_execute(struct session *s, const struct packet *packet, struct errms
 {
     uint32_t id;
     int rv = statement_id(packet, &id, em);
-    struct prepared *p = rv ? NULL : *find_statement(s, id);
+    struct prepared *p = rv ? nullptr : *find_statement(s, id);
     if (!rv && !p) {
         put_unknown_statement(s, id, "mysqld_stmt_execute");
         return 0;
     }
     for (size_t i = 0; p && p->given && i < p->n_values; i++) {
-        p->values[i].data = p->values[i].is_given ? p->given[i].data : NULL;
+        p->values[i].data = p->values[i].is_given ? p->given[i].data : nullptr;
         p->values[i].n = p->given[i].len;
     }
     rv = rv ? rv : statement_values(packet, s->caps, p->values, p->n_values, em);
@@ -373,7 +374,7 @@ int session_execute(struct session *s, const struct packet *packet, struct errms
     }
     buf_bytes(&text, p->text + from, p->n - from);
     if (text.err || p->too_large) {
-        put_err(s->wire, ER_NET_PACKET_TOO_LARGE, NULL,
+        put_err(s->wire, ER_NET_PACKET_TOO_LARGE, nullptr,
                 "Got a packet bigger than 'max_allowed_packet' bytes");
     } else {
         session_run(s, (const char *)text.data, text.len, true);
@@ -389,7 +390,8 @@ void session_take_long_data(struct session *s, const struct packet *packet)
     uint16_t at;
     const uint8_t *data;
     size_t n;
-    if (statement_id(packet, &id, NULL) || statement_long_data(packet, &at, &data, &n, NULL)) {
+    if (statement_id(packet, &id, nullptr) ||
+        statement_long_data(packet, &at, &data, &n, nullptr)) {
         return;
     }
     struct prepared *p = *find_statement(s, id);
@@ -427,7 +429,7 @@ int session_reset_statement(struct session *s, const struct packet *packet, stru
 {
     uint32_t id;
     int rv = statement_id(packet, &id, em);
-    struct prepared *p = rv ? NULL : *find_statement(s, id);
+    struct prepared *p = rv ? nullptr : *find_statement(s, id);
     if (p) {
         drop_long_data(s, p);
         put_ok(s->wire, s->caps);
@@ -441,7 +443,7 @@ int session_reset_statement(struct session *s, const struct packet *packet, stru
 void session_close_statement(struct session *s, const struct packet *packet)
 {
     uint32_t id;
-    struct prepared **at = statement_id(packet, &id, NULL) ? NULL : find_statement(s, id);
+    struct prepared **at = statement_id(packet, &id, nullptr) ? nullptr : find_statement(s, id);
     if (at && *at) {
         free_statement(s, at);
     }

@@ -39,7 +39,7 @@ static struct session **find_session(struct worker *w, uint32_t connection_id)
 static void worker_take_connection(struct worker *w, struct env_socket *socket,
                                    uint32_t connection_id, int how)
 {
-    struct session *session = NULL;
+    struct session *session = nullptr;
     if (w->closing) {
         env_socket_close(socket);
     } else {
@@ -47,7 +47,7 @@ static void worker_take_connection(struct worker *w, struct env_socket *socket,
     }
     if (!session) {
         struct serve_replica who = {.connection_id = connection_id};
-        session_note(w, NOTE_SESSION_ENDED, &who, NULL);
+        session_note(w, NOTE_SESSION_ENDED, &who, nullptr);
         return;
     }
     struct session **bucket = &w->sessions[connection_id / w->count % WORKER_BUCKETS];
@@ -117,7 +117,7 @@ void worker_session_ended(struct session *session)
     CHECK(*at == session);
     *at = session->next;
     w->n_sessions--;
-    session_note(w, NOTE_SESSION_ENDED, &who, NULL);
+    session_note(w, NOTE_SESSION_ENDED, &who, nullptr);
     leave_store_when_empty(w);
 }
 
@@ -145,7 +145,7 @@ static void run_order(struct env_msg *msg)
     struct order *o = CONTAINER_OF(msg, struct order, msg);
     struct worker *w = o->worker;
     struct session *session = *find_session(w, o->connection_id);
-    struct dump *dump = session && !session_is_over(session) ? session->dump : NULL;
+    struct dump *dump = session && !session_is_over(session) ? session->dump : nullptr;
     switch (o->kind) {
     case ORDER_ACCEPT: worker_take_connection(w, o->socket, o->connection_id, o->how); break;
     case ORDER_VIEW: apply_view(w, o->view); break;

@@ -33,14 +33,14 @@ static const struct sql_token *find_setting_name(const struct sql_call *call, bo
         token++;
     }
     bool name = sql_is_name(token) || token->kind == TOKEN_SYSTEM;
-    return name && strncasecmp(token->text, PREFIX, sizeof PREFIX - 1) == 0 ? token : NULL;
+    return name && strncasecmp(token->text, PREFIX, sizeof PREFIX - 1) == 0 ? token : nullptr;
 }
 
 const char *sql_setting_name(const struct sql_call *call)
 {
     bool global;
     const struct sql_token *token = find_setting_name(call, &global);
-    return token ? token->text : NULL;
+    return token ? token->text : nullptr;
 }
 
 static bool setting_is(const struct entry_setting *s, const char *name, const char *value)
@@ -61,11 +61,11 @@ static const char *setting_conflict(struct control *control, const struct entry_
         (!servers_account(state) || setting_number(state, SETTING_ID_give_up_after))) {
         return "managed mode needs the failover account, and commits that wait without a timeout; run holdfast source manage";
     }
-    if (setting_is(s, "give_up_after", NULL) && s->value[0] && strcmp(s->value, "0") != 0 &&
+    if (setting_is(s, "give_up_after", nullptr) && s->value[0] && strcmp(s->value, "0") != 0 &&
         is_managed) {
         return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
     }
-    uint64_t until = setting_is(s, "paused_until", NULL) ? strtoull(s->value, NULL, 10) : 0;
+    uint64_t until = setting_is(s, "paused_until", nullptr) ? strtoull(s->value, nullptr, 10) : 0;
     uint64_t now = env_wall(control->loop) / 1000000;
     if (until && (until <= now || until > now + PAUSE_MAX_S)) {
         return "a pause must end within seven days, by the leader's clock";
@@ -73,7 +73,7 @@ static const char *setting_conflict(struct control *control, const struct entry_
     if (until && (!is_managed || strcmp(setting_text(state, SETTING_ID_failover), "auto") != 0)) {
         return "there is nothing to pause, because failovers are not automatic";
     }
-    return setting_is(s, "durability", "cluster") ? durability_refusal(control) : NULL;
+    return setting_is(s, "durability", "cluster") ? durability_refusal(control) : nullptr;
 }
 
 static bool build_setting(struct control *control, const void *what, struct reply *reply,
@@ -94,10 +94,11 @@ static bool build_setting(struct control *control, const void *what, struct repl
     if (conflict) {
         return reply_fail(reply, ERROR_setting_conflict, "%s", conflict);
     }
-    if (setting_is(s, "backup_exclude", NULL) && value[0] && pattern_check_qualified(value, &em)) {
+    if (setting_is(s, "backup_exclude", nullptr) && value[0] &&
+        pattern_check_qualified(value, &em)) {
         return reply_fail(reply, ERROR_invalid_argument, "%s", em.text);
     }
-    if (setting_is(s, "waive", NULL)) {
+    if (setting_is(s, "waive", nullptr)) {
         if (policy_waive(&policy, s->value, &em)) {
             return reply_fail(reply, ERROR_invalid_argument, "%s", em.text);
         }
@@ -187,7 +188,7 @@ void sql_show_settings(struct sql_call *call)
         LOCAL_BUF(range, 1024);
         setting_range(s, &range);
         TABLE_ROW(table, s->name, setting_text(state, (enum setting_id)i),
-                  s->standard[0] ? s->standard : NULL, buf_cstr(&range), s->help);
+                  s->standard[0] ? s->standard : nullptr, buf_cstr(&range), s->help);
     }
     reply_rows(call->reply, table);
 }

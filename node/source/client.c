@@ -153,7 +153,7 @@ __attribute__((format(printf, 3, 4))) static void client_fail(struct client *c, 
     c->phase = CLIENT_OVER;
     if (c->link.stream) {
         env_stream_close(c->link.stream);
-        c->link.stream = NULL;
+        c->link.stream = nullptr;
     }
     env_timer_start(&c->timer, 0);
 }
@@ -169,7 +169,7 @@ static void client_send_output(struct client *c)
 void client_free(struct client **client)
 {
     struct client *c = *client;
-    *client = NULL;
+    *client = nullptr;
     if (!c || c->freed) {
         return;
     }
@@ -185,7 +185,7 @@ void client_end(struct client **client)
 {
     if (*client) {
         pem_end((*client)->reading);
-        (*client)->reading = NULL;
+        (*client)->reading = nullptr;
         client_free(client);
     }
 }
@@ -224,7 +224,7 @@ static void client_note_key(struct client *c, bool is_logged_in)
         login_policy_note(c->loop, c->cluster, &c->addr, &server->key,
                           is_logged_in && !server->is_mariadb);
     }
-    c->cluster = is_logged_in ? NULL : c->cluster;
+    c->cluster = is_logged_in ? nullptr : c->cluster;
 }
 
 static void client_login_packet(struct client *c, const struct packet *p)
@@ -363,7 +363,7 @@ static void client_connect(struct client *c, const struct tls_files *files)
     rv = env_connect(c->loop, &c->addr, &stream_handler, c, &c->link.stream);
     c->tried = !rv;
     if (rv) {
-        c->link.stream = NULL;
+        c->link.stream = nullptr;
         client_fail(c, 2003, "cannot connect to %s:%u: %s", c->addr.host, (unsigned)c->addr.port,
                     err_text(rv));
     }
@@ -372,7 +372,7 @@ static void client_connect(struct client *c, const struct tls_files *files)
 static void client_files_read(void *arg, int code, const char *why, const struct tls_files *files)
 {
     struct client *c = arg;
-    c->reading = NULL;
+    c->reading = nullptr;
     c->inside++;
     if (code) {
         client_fail(c, 0, "cannot use a TLS file for the source: %s", why);

@@ -230,8 +230,8 @@ static void feed_readable(void *owner, const uint8_t *data, size_t n)
     struct feed_message m;
     struct packet p;
     int rv;
-    (void)wire_feed(f->guard.wire, data, n, NULL); /* wire_next returns the same error */
-    while ((rv = wire_next(f->guard.wire, &p, NULL)) > 0 && feed_read(&p, &m) &&
+    (void)wire_feed(f->guard.wire, data, n, nullptr); /* wire_next returns the same error */
+    while ((rv = wire_next(f->guard.wire, &p, nullptr)) > 0 && feed_read(&p, &m) &&
            feed_admits(f, &m)) {
         if (m.kind == FEED_REPORT) {
             feed_take_report(f, m.report);

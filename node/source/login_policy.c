@@ -135,7 +135,7 @@ void login_policy_note(struct env *loop, struct cluster *cluster, const struct e
     env_addr_format(addr, seen.address, sizeof seen.address);
     seen.is_known = login_policy_knows(cluster_state(cluster), seen.address);
     if (pins_put_sighting(cluster_state(cluster), &seen, env_wall(loop), &entry)) {
-        cluster_propose(cluster, &entry, NULL, NULL);
+        cluster_propose(cluster, &entry, nullptr, nullptr);
     }
 }
 

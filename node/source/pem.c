@@ -58,7 +58,7 @@ int pem_read_now(struct env *env, const char *const paths[PEM_FILES], struct buf
 {
     int rv = 0;
     for (int i = 0; i < PEM_FILES; i++) {
-        int file = pem_read_file(env, paths[i], &texts[i], rv ? NULL : em);
+        int file = pem_read_file(env, paths[i], &texts[i], rv ? nullptr : em);
         rv = rv ? rv : file;
     }
     return rv;
@@ -101,7 +101,7 @@ struct pem_request *pem_read(struct env *home, const char *const paths[PEM_FILES
     }
     if (env_spawn(home, "pem", &r->reader)) {
         pem_request_free(r);
-        return NULL;
+        return nullptr;
     }
     env_post_run(r->reader, &r->msg, pem_read_files);
     return r;
@@ -110,7 +110,7 @@ struct pem_request *pem_read(struct env *home, const char *const paths[PEM_FILES
 void pem_end(struct pem_request *r)
 {
     if (r) {
-        r->done = NULL;
+        r->done = nullptr;
         env_join(r->reader); /* the thread has posted the request by now: pem_deliver() frees it */
     }
 }

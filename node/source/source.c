@@ -156,7 +156,7 @@ static void source_client_ready(void *owner)
 {
     struct source *s = owner;
     struct client *client = s->client;
-    s->client = NULL;
+    s->client = nullptr;
     source_take_connection(s, client);
 }
 
@@ -429,7 +429,7 @@ void source_stop(struct source *s)
     source_leading(s, false);
     feeds_close(s->feeds);
     source_ready_free(s->ready);
-    s->ready = NULL;
+    s->ready = nullptr;
 }
 
 void source_free(struct source *s)

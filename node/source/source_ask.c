@@ -71,7 +71,7 @@ struct source_query {
 
 static const char *first_row_value(const struct source *s, size_t column)
 {
-    const char *v = result_value(&s->result, 0, column, NULL);
+    const char *v = result_value(&s->result, 0, column, nullptr);
     return v ? v : "";
 }
 
@@ -96,9 +96,9 @@ static bool may_be_far_behind(const struct source *s)
 static uint64_t binlog_size(const struct result *r, size_t row)
 {
     enum { ENCRYPTED_HEAD = 512 };
-    const char *text = result_value(r, row, 1, NULL),
-               *encrypted = r->ncols > 2 ? result_value(r, row, 2, NULL) : NULL;
-    uint64_t size = text ? strtoull(text, NULL, 10) : 0;
+    const char *text = result_value(r, row, 1, nullptr),
+               *encrypted = r->ncols > 2 ? result_value(r, row, 2, nullptr) : nullptr;
+    uint64_t size = text ? strtoull(text, nullptr, 10) : 0;
     return encrypted && !strcasecmp(encrypted, "Yes") && size > ENCRYPTED_HEAD
                ? size - ENCRYPTED_HEAD
                : size;
@@ -131,7 +131,7 @@ static void choose_before_file(struct source *s, size_t found)
     while (row > 0 && bytes < LOOK_BYTES) {
         bytes += binlog_size(&s->result, --row);
     }
-    const char *name = result_value(&s->result, row, 0, NULL);
+    const char *name = result_value(&s->result, row, 0, nullptr);
     s->found_is_final = row == found || MUTATED(LOOK_BEFORE); /* there is no file before it */
     if (!s->found_is_final && name) {
         snprintf(s->peer.before_file, sizeof s->peer.before_file, "%s", name);
@@ -149,7 +149,7 @@ static void take_binary_logs(struct source *s)
     const char *from = is_another_server ? s->found_file : file ? file->name : "";
     uint64_t held = is_another_server || !file ? 0 : file->size;
     for (size_t row = 0; row < s->result.nrows; row++) {
-        const char *name = result_value(&s->result, row, 0, NULL);
+        const char *name = result_value(&s->result, row, 0, nullptr);
         uint64_t size = binlog_size(&s->result, row);
         if (!name) {
             continue;
@@ -225,7 +225,7 @@ static void take_gtids(struct source *s, struct gtid_set **set)
     const char *text = first_row_value(s, 0);
     gtid_set_free(*set);
     *set = gtid_set_new(s->peer.origin.flavour);
-    (void)gtid_set_parse(*set, text, strlen(text), NULL);
+    (void)gtid_set_parse(*set, text, strlen(text), nullptr);
 }
 
 /* After a source change was undone, the cluster may hold a transaction that it got from the chosen
@@ -282,7 +282,7 @@ static void build_uuid(struct source *s, struct buf *sql)
  * names the source of that era until we have the whole era. */
 static bool is_holdfast_node(const struct source *s)
 {
-    return strstr(s->peer.origin.version, "-holdfast") != NULL;
+    return strstr(s->peer.origin.version, "-holdfast") != nullptr;
 }
 
 static void build_held_position(struct source *s, struct buf *sql)
@@ -389,10 +389,10 @@ static void take_fact(struct source *s, enum source_fact fact)
          off = !strcmp(value, "0") || !strcmp(value, "OFF");
     switch (fact) {
     case NO_FACT: break;
-    case CLOCK: peer->clock = strtoull(value, NULL, 10); break;
+    case CLOCK: peer->clock = strtoull(value, nullptr, 10); break;
     /* Only MariaDB answers this query. The greeting may be that of a proxy in front of it. */
     case IS_MARIADB: peer->origin.flavour = FLAVOUR_MARIADB; break;
-    case SERVER_ID: peer->origin.server_id = (uint32_t)strtoul(value, NULL, 10); break;
+    case SERVER_ID: peer->origin.server_id = (uint32_t)strtoul(value, nullptr, 10); break;
     case SERVER_UUID: snprintf(peer->origin.uuid, sizeof peer->origin.uuid, "%.36s", value); break;
     case NODE_SOURCE: take_node_source(s); break;
     case CHECKSUM: peer->checksum = strcmp(value, "CRC32") ? CHECKSUM_NONE : CHECKSUM_CRC32; break;
@@ -461,51 +461,54 @@ bool source_put_old_dump_query(const struct source *s, struct buf *sql)
 }
 
 static const struct source_query source_queries[] = {
-    {FOR_BOTH, "SELECT UNIX_TIMESTAMP()", NULL, NULL, CLOCK, ANY_ERROR},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_domain_id", NULL, NULL, IS_MARIADB, ANY_ERROR},
-    {FOR_BOTH, "SELECT @@GLOBAL.server_id", NULL, NULL, SERVER_ID, 0},
-    {FOR_MYSQL, "SELECT @@GLOBAL.server_uuid", NULL, NULL, SERVER_UUID, 1193},
-    {FOR_BOTH, NULL, build_held_position, is_holdfast_node, NO_FACT, 0},
-    {FOR_BOTH, NULL, build_start, is_holdfast_node_for_first_dump, NO_FACT, ANY_ERROR},
-    {FOR_BOTH, "SELECT @@GLOBAL.holdfast_source", NULL, is_holdfast_node, NODE_SOURCE, 1193},
-    {FOR_BOTH, NULL, build_era, serves_an_era, NO_FACT, 0},
-    {FOR_BOTH, "SELECT @@GLOBAL.holdfast_unlogged", NULL, serves_a_new_era, UNLOGGED_GTIDS, 0},
-    {FOR_BOTH, NULL, build_heartbeat, NULL, NO_FACT, 0},
+    {FOR_BOTH, "SELECT UNIX_TIMESTAMP()", nullptr, nullptr, CLOCK, ANY_ERROR},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_domain_id", nullptr, nullptr, IS_MARIADB, ANY_ERROR},
+    {FOR_BOTH, "SELECT @@GLOBAL.server_id", nullptr, nullptr, SERVER_ID, 0},
+    {FOR_MYSQL, "SELECT @@GLOBAL.server_uuid", nullptr, nullptr, SERVER_UUID, 1193},
+    {FOR_BOTH, nullptr, build_held_position, is_holdfast_node, NO_FACT, 0},
+    {FOR_BOTH, nullptr, build_start, is_holdfast_node_for_first_dump, NO_FACT, ANY_ERROR},
+    {FOR_BOTH, "SELECT @@GLOBAL.holdfast_source", nullptr, is_holdfast_node, NODE_SOURCE, 1193},
+    {FOR_BOTH, nullptr, build_era, serves_an_era, NO_FACT, 0},
+    {FOR_BOTH, "SELECT @@GLOBAL.holdfast_unlogged", nullptr, serves_a_new_era, UNLOGGED_GTIDS, 0},
+    {FOR_BOTH, nullptr, build_heartbeat, nullptr, NO_FACT, 0},
     {FOR_BOTH,
      "SET @master_binlog_checksum= @@global.binlog_checksum, @source_binlog_checksum= @@global.binlog_checksum",
-     NULL, NULL, NO_FACT, 1193},
-    {FOR_BOTH, "SELECT @master_binlog_checksum", NULL, NULL, CHECKSUM, 0},
-    {FOR_MARIADB, "SET @mariadb_slave_capability=4", NULL, NULL, NO_FACT, 0},
-    {FOR_MYSQL, "SELECT @@GLOBAL.binlog_encryption", NULL, NULL, ENCRYPTED, ANY_ERROR},
-    {FOR_MARIADB, "SELECT @@GLOBAL.binlog_storage_engine", NULL, NULL, BINLOG_ENGINE, 1193},
-    {FOR_MYSQL, NULL, build_uuid, NULL, NO_FACT, 0},
-    {FOR_BOTH, "SELECT @@GLOBAL.log_bin_basename", NULL, must_ask_base_name, BASE_NAME, ANY_ERROR},
-    {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", NULL, must_ask_current_file,
+     nullptr, nullptr, NO_FACT, 1193},
+    {FOR_BOTH, "SELECT @master_binlog_checksum", nullptr, nullptr, CHECKSUM, 0},
+    {FOR_MARIADB, "SET @mariadb_slave_capability=4", nullptr, nullptr, NO_FACT, 0},
+    {FOR_MYSQL, "SELECT @@GLOBAL.binlog_encryption", nullptr, nullptr, ENCRYPTED, ANY_ERROR},
+    {FOR_MARIADB, "SELECT @@GLOBAL.binlog_storage_engine", nullptr, nullptr, BINLOG_ENGINE, 1193},
+    {FOR_MYSQL, nullptr, build_uuid, nullptr, NO_FACT, 0},
+    {FOR_BOTH, "SELECT @@GLOBAL.log_bin_basename", nullptr, must_ask_base_name, BASE_NAME,
+     ANY_ERROR},
+    {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", nullptr, must_ask_current_file,
      CURRENT_FILE, ANY_ERROR},
-    {FOR_BOTH, "SHOW BINARY LOGS", NULL, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
-    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", NULL, is_nearly_caught_up,
+    {FOR_BOTH, "SHOW BINARY LOGS", nullptr, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
+    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", nullptr, is_nearly_caught_up,
      SEMI_SYNC, 1193},
-    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_master_enabled", NULL, semi_sync_still_unknown,
+    {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_master_enabled", nullptr, semi_sync_still_unknown,
      SEMI_SYNC, 1193},
-    {FOR_MARIADB, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'", NULL, is_nearly_caught_up,
-     SEMI_SYNC, 0},
-    {FOR_BOTH, "SET @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1", NULL,
+    {FOR_MARIADB, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'", nullptr,
+     is_nearly_caught_up, SEMI_SYNC, 0},
+    {FOR_BOTH, "SET @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1", nullptr,
      must_register_semi_sync, NO_FACT, 0},
-    {FOR_BOTH, NULL, build_dump_lock, must_register_semi_sync, NO_FACT, ANY_ERROR},
-    {FOR_MYSQL, "SHOW BINARY LOG STATUS", NULL, starts_at_source_end, START_FILE, 1064},
-    {FOR_BOTH, "SHOW MASTER STATUS", NULL, starts_at_source_end, START_FILE, 1064},
-    {FOR_MARIADB, NULL, build_connect_state, needs_gtid_start, NO_FACT, 0},
-    {FOR_MARIADB, "SET @slave_gtid_strict_mode=1", NULL, needs_gtid_start, NO_FACT, 0},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_purged", NULL, is_first_dump, PURGED_GTIDS, ANY_ERROR},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", NULL, source_is_another, GTID_MODE, 1193},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_executed", NULL, source_is_another, EXECUTED_GTIDS, 1193},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_owned", NULL, may_have_waiting_gtids, OWNED_GTIDS, ANY_ERROR},
-    {FOR_MARIADB, "SELECT @@GLOBAL.gtid_binlog_state", NULL, source_is_another, EXECUTED_GTIDS, 0},
-    {FOR_MARIADB, "SELECT @@GLOBAL.gtid_slave_pos", NULL, source_is_another, REPLICA_POSITION,
+    {FOR_BOTH, nullptr, build_dump_lock, must_register_semi_sync, NO_FACT, ANY_ERROR},
+    {FOR_MYSQL, "SHOW BINARY LOG STATUS", nullptr, starts_at_source_end, START_FILE, 1064},
+    {FOR_BOTH, "SHOW MASTER STATUS", nullptr, starts_at_source_end, START_FILE, 1064},
+    {FOR_MARIADB, nullptr, build_connect_state, needs_gtid_start, NO_FACT, 0},
+    {FOR_MARIADB, "SET @slave_gtid_strict_mode=1", nullptr, needs_gtid_start, NO_FACT, 0},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_purged", nullptr, is_first_dump, PURGED_GTIDS, ANY_ERROR},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", nullptr, source_is_another, GTID_MODE, 1193},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_executed", nullptr, source_is_another, EXECUTED_GTIDS, 1193},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_owned", nullptr, may_have_waiting_gtids, OWNED_GTIDS,
      ANY_ERROR},
-    {FOR_MARIADB, "SELECT @@GLOBAL.log_slave_updates", NULL, source_is_another, LOG_SLAVE_UPDATES,
+    {FOR_MARIADB, "SELECT @@GLOBAL.gtid_binlog_state", nullptr, source_is_another, EXECUTED_GTIDS,
+     0},
+    {FOR_MARIADB, "SELECT @@GLOBAL.gtid_slave_pos", nullptr, source_is_another, REPLICA_POSITION,
      ANY_ERROR},
-    {FOR_BOTH, "SELECT @@GLOBAL.read_only", NULL, must_ask_read_only, READ_ONLY, ANY_ERROR},
+    {FOR_MARIADB, "SELECT @@GLOBAL.log_slave_updates", nullptr, source_is_another,
+     LOG_SLAVE_UPDATES, ANY_ERROR},
+    {FOR_BOTH, "SELECT @@GLOBAL.read_only", nullptr, must_ask_read_only, READ_ONLY, ANY_ERROR},
 };
 
 enum { N_QUERIES = sizeof source_queries / sizeof source_queries[0] };

@@ -59,7 +59,7 @@ void source_forget_peer(struct source *s)
     gtid_set_free(s->peer.applied);
     gtid_set_free(s->peer.purged);
     gtid_set_free(s->peer.unlogged);
-    s->peer.has = s->peer.applied = s->peer.purged = s->peer.unlogged = NULL;
+    s->peer.has = s->peer.applied = s->peer.purged = s->peer.unlogged = nullptr;
 }
 
 /* Can GTIDs prove which of our transactions the server has? */
@@ -110,11 +110,11 @@ static bool holds_all_of_ours(struct source *s)
 static bool can_tell_new_from_old(struct source *s)
 {
     const struct gtid_set *held = cluster_state(s->cluster)->executed;
-    LOCAL_GTIDS(marks) = s->peer.logs_own_only ? gtid_unlogged_marks(held, s->peer.has) : NULL;
+    LOCAL_GTIDS(marks) = s->peer.logs_own_only ? gtid_unlogged_marks(held, s->peer.has) : nullptr;
     struct gtid mark, newest;
     size_t at = 0;
     bool tells = true;
-    while (marks && tells && gtid_set_next(marks, &at, &mark, NULL)) {
+    while (marks && tells && gtid_set_next(marks, &at, &mark, nullptr)) {
         tells = !gtid_set_newest(s->peer.has, mark.domain, &newest) || newest.gno <= mark.gno;
     }
     if (!tells) {

@@ -104,7 +104,7 @@ bool source_candidate(const struct source_settings *settings, size_t i, struct e
     end = strchr(at, ',');
     snprintf(text, sizeof text, "%.*s", (int)(end ? end - at : (ptrdiff_t)strlen(at)), at);
     text[strcspn(text, " ")] = 0;
-    return !env_addr_parse(text, settings->port, addr, NULL) && !addr->is_path && addr->port;
+    return !env_addr_parse(text, settings->port, addr, nullptr) && !addr->is_path && addr->port;
 }
 
 bool source_same_login(const struct source_settings *a, const struct source_settings *b)

@@ -99,9 +99,9 @@ static void ready_query_answered(void *owner, int status, const struct result *r
 {
     struct ready_connection *c = owner;
     const struct state_era *era = state_era(cluster_state(c->pool->cluster));
-    const char *id = !status && result->nrows ? result_value(result, 0, 0, NULL) : NULL;
+    const char *id = !status && result->nrows ? result_value(result, 0, 0, nullptr) : nullptr;
     c->pool->reach = CLUSTER_REACH_YES;
-    c->usable = id && (!era || strtoul(id, NULL, 10) == era->origin.server_id);
+    c->usable = id && (!era || strtoul(id, nullptr, 10) == era->origin.server_id);
     if (!c->usable) {
         c->pool->candidate++;
         close_ready_connection(c);
@@ -190,7 +190,7 @@ static void open_missing_connection(struct source_ready *r)
 /* Sends a query on the idle connection that was queried longest ago. */
 static void query_oldest_connection(struct source_ready *r)
 {
-    struct ready_connection *oldest = NULL;
+    struct ready_connection *oldest = nullptr;
     for (size_t i = 0; i < READY_CONNECTIONS; i++) {
         struct ready_connection *c = &r->all[i];
         if (c->usable && client_idle(c->client) && (!oldest || c->asked < oldest->asked)) {
@@ -232,12 +232,12 @@ struct client *source_ready_take(struct source_ready *r, const struct source_set
         struct ready_connection *c = &r->all[i];
         if (c->usable && c->candidate == candidate && client_idle(c->client)) {
             struct client *client = c->client;
-            c->client = NULL;
+            c->client = nullptr;
             c->usable = false;
             return client;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t source_ready_candidate(const struct source_ready *r)

@@ -44,9 +44,9 @@ static struct gtid_set *parse_start_gtids(const struct source *s, enum flavour f
     const char *start = s->settings.start;
     /* Is `start` a file name or a word such as "now", and not a GTID set? */
     bool is_word = strspn(start, "0123456789") == 0 && !strchr(start, ':');
-    if (is_word || gtid_set_parse(set, start, strlen(start), NULL) || gtid_set_is_empty(set)) {
+    if (is_word || gtid_set_parse(set, start, strlen(start), nullptr) || gtid_set_is_empty(set)) {
         gtid_set_free(set);
-        return NULL;
+        return nullptr;
     }
     return set;
 }
@@ -96,7 +96,7 @@ static void compare_gtid_state(struct source *s, const uint8_t *event, size_t n)
 {
     const struct state *state = cluster_state(s->cluster);
     const struct gtid_set *held = state_head(state);
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     struct errmsg em;
     if (event_gtid_state(&s->format, event, n, &before, &em)) {
         source_failed(s, 0, "invalid data from the source while comparing histories: %s", em.text);
@@ -137,7 +137,7 @@ bool source_name_after(const char *file, char next[FILE_NAME_SIZE])
     const char *dot = strrchr(file, '.');
     if (dot) {
         snprintf(next, FILE_NAME_SIZE, "%.*s.%06llu", (int)(dot - file), file,
-                 strtoull(dot + 1, NULL, 10) + 1);
+                 strtoull(dot + 1, nullptr, 10) + 1);
     }
     return dot;
 }
@@ -161,8 +161,8 @@ static bool short_dump_next_file(struct source *s, const struct stream_packet *e
  * it proves nothing, unless the server has begun the file at its start: then `created` is set. */
 static void compare_next_head(struct source *s, const uint8_t *event, size_t n)
 {
-    LOCAL_GTIDS(before) = NULL;
-    if (event_gtid_state(&s->format, event, n, &before, NULL) || !before ||
+    LOCAL_GTIDS(before) = nullptr;
+    if (event_gtid_state(&s->format, event, n, &before, nullptr) || !before ||
         !gtid_set_equal(before, state_logged(cluster_state(s->cluster))) ||
         (s->peer.origin.flavour == FLAVOUR_MYSQL && !s->format.created)) {
         refuse_missing_continuation(

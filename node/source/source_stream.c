@@ -268,7 +268,7 @@ static void propose_purged(struct source *s, const struct gtid_set *head)
 {
     const struct state *state = cluster_state(s->cluster);
     LOCAL_GTIDS(purged) = s->peer.purged;
-    s->peer.purged = NULL;
+    s->peer.purged = nullptr;
     if (!state_file(state) &&
         (state->imported || (purged && head && !gtid_set_subset(purged, head)))) {
         propose_imported(s, s->era, purged);
@@ -296,7 +296,7 @@ static void propose_file(struct source *s, struct gtid_set *before)
  * state, that goes into the FILE entry. */
 static void propose_file_with_gtids(struct source *s, const uint8_t *event, size_t n)
 {
-    LOCAL_GTIDS(before) = NULL;
+    LOCAL_GTIDS(before) = nullptr;
     struct errmsg em;
     if (event_gtid_state(&s->format, event, n, &before, &em)) {
         source_failed(s, 0, "invalid GTID state at the beginning of %s: %s", s->file, em.text);
@@ -337,7 +337,7 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
         return;
     }
     if (s->place == PLACE_NEW_FILE) {
-        propose_file(s, NULL);
+        propose_file(s, nullptr);
     }
     batch_propose(s);
     if (txn_is_open(&s->txn)) {
@@ -542,7 +542,7 @@ bool source_maybe_unprotected(const struct source *s, const struct gtid_set **he
 void source_set_protected(struct source *s)
 {
     gtid_set_free(s->unprotected_held);
-    s->unprotected_held = NULL;
+    s->unprotected_held = nullptr;
     s->unprotected = s->found_off = false;
 }
 

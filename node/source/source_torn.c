@@ -85,13 +85,13 @@ bool source_torn_take_error(struct source *s, const struct stream_packet *error)
 void source_torn_take_event(struct source *s, const uint8_t *event, size_t n)
 {
     struct event_header h;
-    bool intact = !source_check_event(s, event, n, &h, NULL);
+    bool intact = !source_check_event(s, event, n, &h, nullptr);
     s->peer.past_damage = true;
     if (intact && h.type == EVENT_ROTATE && h.flags & EVENT_FLAG_ARTIFICIAL) {
         reach_end_of_file(s, false, "checksum mismatch");
         return;
     }
-    int place = txn_feed(&s->txn, &s->format, event, n, NULL);
+    int place = txn_feed(&s->txn, &s->format, event, n, nullptr);
     if (place < 0 || place == TXN_END || !source_file_may_be_torn(s, s->file)) {
         report_damage(s, "checksum mismatch");
     }

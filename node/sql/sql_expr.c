@@ -35,7 +35,7 @@ void sql_value_free(struct sql_value *value)
 /* Servers convert a text to a number in the same way: they read the digits at its beginning. */
 int64_t sql_value_int(const struct sql_value *value)
 {
-    return value->text ? strtoll(value->text, NULL, 10) : 0;
+    return value->text ? strtoll(value->text, nullptr, 10) : 0;
 }
 
 static void value_set_number(struct sql_value *value, int64_t n)
@@ -206,7 +206,7 @@ static const char *take_operator(struct sql_call *call, size_t level)
             return operator_levels[level][i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool expr_read_binary(struct sql_call *call, size_t level, struct sql_value *value)

@@ -21,7 +21,7 @@ static const char *filter_read_pattern(struct sql_call *call)
     if (pattern && strlen(pattern) > SQL_PATTERN_MAX) {
         sql_fail(call, ERROR_limit_exceeded, "the pattern is longer than %d bytes",
                  SQL_PATTERN_MAX);
-        return NULL;
+        return nullptr;
     }
     return pattern;
 }
@@ -143,8 +143,8 @@ void sql_filter_rows(struct sql_call *call, struct table *all)
     if (sql_filter_read(call, &filter)) {
         struct table *table = table_for(ANSWER_VARIABLE);
         for (size_t row = 0; row < table_rows(all); row++) {
-            const char *name = table_cell(all, row, 0, NULL),
-                       *value = table_cell(all, row, 1, NULL);
+            const char *name = table_cell(all, row, 0, nullptr),
+                       *value = table_cell(all, row, 1, nullptr);
             if (sql_filter_match(call, &filter, name, value)) {
                 TABLE_ROW(table, name, value);
             }

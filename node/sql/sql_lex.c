@@ -308,7 +308,7 @@ static int lex_all(struct lexer *x)
 int sql_lex(const char *text, size_t n, struct sql_tokens *tokens, size_t *bad)
 {
     *tokens = (struct sql_tokens){};
-    const char *nul = n ? memchr(text, '\0', n) : NULL;
+    const char *nul = n ? memchr(text, '\0', n) : nullptr;
     if (nul) {
         *bad = (size_t)(nul - text);
         return E_MALFORMED;
@@ -339,7 +339,7 @@ static char lower_char(char c)
 bool sql_like(const char *text, const char *pattern)
 {
     /* where to try again after a mismatch: after the last % */
-    const char *again_text = NULL, *again_pattern = NULL;
+    const char *again_text = nullptr, *again_pattern = nullptr;
     while (*text) {
         bool escaped = pattern[0] == '\\' && pattern[1];
         if (*pattern == '%') {

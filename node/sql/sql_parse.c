@@ -197,7 +197,7 @@ const char *sql_take_either(struct sql_call *call, enum sql_token_kind a, enum s
     enum sql_token_kind kind = sql_peek(call)->kind;
     if (call->failed || (kind != a && kind != b)) {
         sql_syntax(call);
-        return NULL;
+        return nullptr;
     }
     return sql_take(call)->text;
 }
@@ -233,7 +233,7 @@ bool sql_read_number(struct sql_call *call, uint64_t *number)
         strlen(token->text) > 20) {
         return sql_syntax(call);
     }
-    *number = strtoull(sql_take(call)->text, NULL, 10);
+    *number = strtoull(sql_take(call)->text, nullptr, 10);
     return true;
 }
 

@@ -21,10 +21,10 @@ void sql_statement_take_session(struct sql_statement *statement, const struct sq
     statement->session.vars = sql_vars_copy(session->vars);
     statement->view = view_ref((struct view *)(uintptr_t)session->view);
     statement->session.view = statement->view;
-    statement->session.notes = NULL;
+    statement->session.notes = nullptr;
     statement->session.n_notes = 0;
-    statement->session.loop_values = NULL;
-    statement->session.position = NULL;
+    statement->session.loop_values = nullptr;
+    statement->session.position = nullptr;
     statement->session.tls_version = mem_str(session->tls_version);
     statement->session.tls_cipher = mem_str(session->tls_cipher);
 }
@@ -61,15 +61,15 @@ void sql_session_noted(struct sql_session *session, struct reply *reply)
     }
     session->notes = reply->notes;
     session->n_notes = reply->warnings;
-    reply->notes = NULL;
+    reply->notes = nullptr;
 }
 
 void sql_session_free(struct sql_session *session)
 {
     sql_vars_free(session->vars);
     mem_free(session->notes);
-    session->vars = NULL;
-    session->notes = NULL;
+    session->vars = nullptr;
+    session->notes = nullptr;
     session->n_notes = 0;
 }
 
@@ -145,7 +145,7 @@ struct table_list sql_session_tables(const struct sql_session *session)
                                                       session->account_host);
     bool is_limited = !session->by_socket && account && account->filter.tables[0] &&
                       !account->filter.omits_rows;
-    return (struct table_list){.patterns = is_limited ? account->filter.tables : NULL,
+    return (struct table_list){.patterns = is_limited ? account->filter.tables : nullptr,
                                .ignores_case = session->view->names_ignore_case};
 }
 
@@ -153,7 +153,7 @@ size_t sql_split(const char *text, size_t n, size_t **ends)
 {
     struct sql_tokens tokens;
     size_t count = 0, bad;
-    *ends = NULL;
+    *ends = nullptr;
     if (!memchr(text, ';', n) || sql_lex(text, n, &tokens, &bad)) {
         return 1;
     }
@@ -173,7 +173,7 @@ size_t sql_split(const char *text, size_t n, size_t **ends)
     sql_tokens_free(&tokens);
     if (count <= 1) {
         mem_free(*ends);
-        *ends = NULL;
+        *ends = nullptr;
         return 1;
     }
     (*ends)[count - 1] = n;
@@ -216,7 +216,7 @@ size_t sql_vars_bytes(const struct sql_vars *vars)
 
 const char *sql_vars_name(const struct sql_vars *vars, size_t i)
 {
-    return i < vars->n ? vars->vars[i].name : NULL;
+    return i < vars->n ? vars->vars[i].name : nullptr;
 }
 
 void sql_vars_free(struct sql_vars *vars)
@@ -243,7 +243,7 @@ static size_t sql_vars_find(const struct sql_vars *vars, const char *name)
 const char *sql_vars_get(const struct sql_vars *vars, const char *name)
 {
     size_t at = sql_vars_find(vars, name);
-    return at < vars->n ? vars->vars[at].value : NULL;
+    return at < vars->n ? vars->vars[at].value : nullptr;
 }
 
 int sql_vars_set(struct sql_vars *vars, const char *name, const char *value)

@@ -191,7 +191,7 @@ void table_number_if(struct table *table, bool known, uint64_t v)
     if (known) {
         table_number(table, v);
     } else {
-        table_text(table, NULL);
+        table_text(table, nullptr);
     }
 }
 
@@ -241,12 +241,12 @@ const char *table_cell(const struct table *table, size_t row, size_t column, siz
     if (n) {
         *n = cell->n;
     }
-    return cell->at == CELL_NULL ? NULL : (const char *)table->bytes.data + cell->at;
+    return cell->at == CELL_NULL ? nullptr : (const char *)table->bytes.data + cell->at;
 }
 
 const char *table_cell_text(const struct table *table, size_t row, size_t column)
 {
-    const char *text = table_cell(table, row, column, NULL);
+    const char *text = table_cell(table, row, column, nullptr);
     return text ? text : "";
 }
 
@@ -255,7 +255,7 @@ void table_copy_row(struct table *to, const struct table *from, size_t row)
     table_begin_row(to);
     for (size_t i = 0; i < table_columns(to); i++) {
         size_t n = 0;
-        const char *text = i < table_columns(from) ? table_cell(from, row, i, &n) : NULL;
+        const char *text = i < table_columns(from) ? table_cell(from, row, i, &n) : nullptr;
         table_bytes(to, text, n);
     }
 }
@@ -320,12 +320,12 @@ void reply_free(struct reply *reply)
     if (reply->work) {
         reply->work->free(reply->work);
     }
-    reply->denied = NULL;
-    reply->work = NULL;
-    reply->again = NULL;
-    reply->loop_values = NULL;
-    reply->table = NULL;
-    reply->notes = NULL;
+    reply->denied = nullptr;
+    reply->work = nullptr;
+    reply->again = nullptr;
+    reply->loop_values = nullptr;
+    reply->table = nullptr;
+    reply->notes = nullptr;
     reply->warnings = 0;
 }
 
@@ -344,7 +344,7 @@ static void put_table(struct buf *b, const struct table *t)
         for (size_t i = 0; i < columns; i++) {
             size_t n = 0;
             const char *cell = table_cell(t, row, i, &n);
-            buf_u8(b, cell != NULL);
+            buf_u8(b, cell != nullptr);
             if (cell) {
                 buf_lenenc_bytes(b, cell, n);
             }
@@ -398,7 +398,7 @@ static struct table *read_table(struct cur *c)
     uint32_t columns = cur_u32(c), rows = cur_u32(c);
     if (!cur_ok(c) || !columns || columns > COLUMNS_MAX) {
         cur_fail(c);
-        return NULL;
+        return nullptr;
     }
     struct table *t = table_new();
     for (uint32_t i = 0; i < columns; i++) {
@@ -411,7 +411,7 @@ static struct table *read_table(struct cur *c)
         table_begin_row(t);
         for (uint32_t i = 0; i < columns; i++) {
             size_t n = 0;
-            const uint8_t *p = cur_u8(c) ? cur_lenenc_bytes(c, &n) : NULL;
+            const uint8_t *p = cur_u8(c) ? cur_lenenc_bytes(c, &n) : nullptr;
             table_bytes(t, p, n);
         }
     }

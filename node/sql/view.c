@@ -50,7 +50,7 @@ const struct user_account *view_account(const struct view *view, const char *nam
             return &view->users[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool view_may_ask_password(const struct view *view)
@@ -122,7 +122,7 @@ static int parse_network(const char *host, struct address *base)
     }
     size_t digits = strspn(slash + 1, "0123456789");
     if (digits > 0 && digits <= 3 && !slash[1 + digits]) {
-        int bits = (int)strtol(slash + 1, NULL, 10);
+        int bits = (int)strtol(slash + 1, nullptr, 10);
         return bits <= (int)base->n * 8 ? bits : -1;
     }
     if (base->n != 4 || !parse_client_address(slash + 1, &mask) || mask.n != 4) {
@@ -218,7 +218,7 @@ static int host_specificity(const char *host)
 const struct user_account *account_of_client(const struct user_account *users, size_t n,
                                              const char *name, const char *address)
 {
-    const struct user_account *best = NULL;
+    const struct user_account *best = nullptr;
     for (size_t i = 0; i < n; i++) {
         if (strcmp(users[i].name, name) == 0 && account_host_matches(users[i].host, address) &&
             (!best || host_specificity(users[i].host) > host_specificity(best->host))) {

@@ -72,7 +72,7 @@ static bool trouble_has_lasted(const struct control *control)
 void problems_find(struct control *control, struct problem_list *list)
 {
     struct problems *problems = control->problems;
-    struct problem_list known = {NULL};
+    struct problem_list known = {nullptr};
     uint64_t leader = cluster_leader(control->cluster), now = env_wall(control->loop);
     (void)uploaders_current(control); /* an archive falls behind also if no member reports */
     inventory_note_term(control);

@@ -19,7 +19,7 @@ static const char SUBJECT[] = "archive";
 /* The newest failure since the last progress. NULL: there was none. */
 static const struct uploader *last_failure(const struct uploaders *u, bool only_differs)
 {
-    const struct uploader *last = NULL;
+    const struct uploader *last = nullptr;
     for (const struct uploader *m = u->all; m < u->all + CLUSTER_MEMBERS_MAX; m++) {
         if (m->failed_at > (last ? last->failed_at : u->progress_at) &&
             (m->differs || !only_differs)) {

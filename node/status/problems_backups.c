@@ -46,7 +46,7 @@ static void report_overdue_backup(const struct backup_set *set, struct problem_l
 void problems_find_of_backups(const struct control *control, struct problem_list *list)
 {
     const struct state *state = cluster_state(control->cluster);
-    const struct base_backup *failed = NULL, *damaged = NULL, *warned = NULL;
+    const struct base_backup *failed = nullptr, *damaged = nullptr, *warned = nullptr;
     size_t n_damaged = 0;
     if (!state_archive(state)->running) {
         return;

@@ -751,7 +751,7 @@ static void find_account_problems(const struct control *control, struct problem_
                 ? "has no account with which the nodes could log in"
             : c && c->has_old_accounts
                 ? "still has the accounts that its present ones have replaced"
-                : NULL;
+                : nullptr;
         if (fault) {
             problem_advise(
                 problem_add(list, PROBLEM_server_account, address, "%s %s", address, fault),

@@ -77,7 +77,7 @@ static struct problem *find_old_certificate(const struct control *control, const
     uint64_t now = env_wall(control->loop) / 1000000;
     char subject[64], when[SQL_TIME_SIZE];
     if (!expires || expires > now + CERTIFICATE_WARN_DAYS * DAY_S) {
-        return NULL;
+        return nullptr;
     }
     snprintf(subject, sizeof subject, "%s %s", node, used_for);
     sql_time_text(expires * 1000000, when);
@@ -145,7 +145,7 @@ static void find_unreadable_passwords(const struct control *control, const char 
 {
     static const char why[] = "encrypted with a different [raft] secret_file";
     const struct state *state = cluster_state(control->cluster);
-    const struct user_account *first = NULL;
+    const struct user_account *first = nullptr;
     const struct seal_key *key = cluster_seal_key(control->cluster);
     char subject[64];
     size_t n = 0;

@@ -84,7 +84,7 @@ void sql_report_proxy(struct sql_call *call)
     struct outdated_proxy *all = problems_proxies(call->control->problems), *slot = all;
     struct outdated_proxy seen = {.seen_at = env_now(call->control->loop)};
     sql_read_text(call, "the proxy's address", seen.address, sizeof seen.address);
-    const char *knows = sql_need_word(call, "KNOWS") ? sql_take_string(call) : NULL;
+    const char *knows = sql_need_word(call, "KNOWS") ? sql_take_string(call) : nullptr;
     if (!sql_expect_end(call)) {
         return;
     }
@@ -115,7 +115,7 @@ static bool proxy_comes_first(const struct outdated_proxy *a, const struct outda
 
 void problems_find_of_proxies(const struct control *control, struct problem_list *list)
 {
-    const struct outdated_proxy *all = problems_proxies(control->problems), *first = NULL;
+    const struct outdated_proxy *all = problems_proxies(control->problems), *first = nullptr;
     size_t n = 0;
     for (const struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
         if (proxy_reports(control, p)) {

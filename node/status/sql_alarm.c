@@ -18,8 +18,8 @@ void sql_show_alarms(struct sql_call *call)
         sql_time_text(a->since, since);
         sql_time_text(a->until, until);
         TABLE_ROW(table, a->id, alarm_kind_text(a->kind), a->until ? "ended" : "open",
-                  a->acknowledged ? "yes" : "no", since, a->until ? until : NULL, a->source,
-                  a->from, a->until ? a->to : NULL, a->text);
+                  a->acknowledged ? "yes" : "no", since, a->until ? until : nullptr, a->source,
+                  a->from, a->until ? a->to : nullptr, a->text);
     }
     reply_rows(call->reply, table);
 }

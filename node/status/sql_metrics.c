@@ -35,8 +35,8 @@ STATUS_METRICS(MADE)
 #undef MADE
 
 #define VARIABLE(variable, name, leader, meaning) \
-    {"Holdfast_" #variable, name, meaning, leader, NULL},
-#define MADE(name, meaning) {NULL, "holdfast_" #name, meaning, false, put_##name},
+    {"Holdfast_" #variable, name, meaning, leader, nullptr},
+#define MADE(name, meaning) {nullptr, "holdfast_" #name, meaning, false, put_##name},
 static const struct metric metrics[] = {STATUS_VARIABLES(VARIABLE) STATUS_METRICS(MADE)};
 #undef MADE
 #undef VARIABLE
@@ -72,20 +72,20 @@ __attribute__((format(printf, 3, 4))) static void begin_sample(const struct metr
 static const char *number_of(const struct table *status, const char *variable)
 {
     for (size_t i = 0; i < table_rows(status); i++) {
-        if (!strcmp(table_cell(status, i, 0, NULL), variable)) {
-            const char *value = table_cell(status, i, 1, NULL);
-            return !value || !value[0]                                 ? NULL
+        if (!strcmp(table_cell(status, i, 0, nullptr), variable)) {
+            const char *value = table_cell(status, i, 1, nullptr);
+            return !value || !value[0]                                 ? nullptr
                    : !strcasecmp(value, "yes") || !strcmp(value, "ON") ? "1"
                    : !strcasecmp(value, "no") || !strcmp(value, "OFF") ? "0"
                                                                        : value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void put_uptime_seconds(struct metric_rows *r)
 {
-    begin_sample(r, NULL, "%s", "");
+    begin_sample(r, nullptr, "%s", "");
     table_text(r->table, number_of(r->status, "Uptime"));
 }
 
@@ -93,13 +93,13 @@ static void put_uptime_seconds(struct metric_rows *r)
  * with SHOW BINLOG EVENTS. */
 static void put_oldest_file_timestamp_seconds(struct metric_rows *r)
 {
-    begin_sample(r, NULL, "%s", "");
+    begin_sample(r, nullptr, "%s", "");
     table_text(r->table, "");
 }
 
 static void put_build_info(struct metric_rows *r)
 {
-    begin_sample(r, NULL, "{version=\"%s\"}", HOLDFAST_VERSION);
+    begin_sample(r, nullptr, "{version=\"%s\"}", HOLDFAST_VERSION);
     table_number(r->table, 1);
 }
 
@@ -134,7 +134,7 @@ static void put_problem(struct metric_rows *r)
             same += !strcmp(other, at);
         }
         if (!before) {
-            begin_sample(r, NULL, "%s", at);
+            begin_sample(r, nullptr, "%s", at);
             table_number(r->table, same);
         }
     }
@@ -148,7 +148,7 @@ static void put_problems(struct metric_rows *r)
         for (const struct problem *p = r->problems->first; p; p = p->next) {
             n += !p->cause && !strcmp(problem_severity(p->kind), severities[i]);
         }
-        begin_sample(r, NULL, "{severity=\"%s\"}", severities[i]);
+        begin_sample(r, nullptr, "{severity=\"%s\"}", severities[i]);
         table_number(r->table, n);
     }
 }
@@ -160,7 +160,7 @@ static void put_member_up(struct metric_rows *r)
     size_t n = cluster_infos(r->control->cluster, infos, CLUSTER_MEMBERS_MAX);
     for (size_t i = 0; i < n; i++) {
         if (!infos[i].self) {
-            begin_sample(r, NULL, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
+            begin_sample(r, nullptr, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
             table_number(r->table, infos[i].up);
         }
     }
@@ -176,7 +176,7 @@ static void put_member_lag_entries(struct metric_rows *r)
     }
     for (size_t i = 0; i < n; i++) {
         if (infos[i].reported) {
-            begin_sample(r, NULL, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
+            begin_sample(r, nullptr, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
             table_number(r->table, newest - infos[i].applied);
         }
     }
@@ -188,7 +188,7 @@ static void put_member_times(struct metric_rows *r, uint64_t (*us)(const struct 
     size_t n = cluster_infos(r->control->cluster, infos, CLUSTER_MEMBERS_MAX);
     for (size_t i = 0; i < n; i++) {
         if (infos[i].up && us(&infos[i].speed)) {
-            begin_sample(r, NULL, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
+            begin_sample(r, nullptr, "{member=\"%llu\"}", (unsigned long long)infos[i].id);
             table_printf(r->table, "%.6f", (double)us(&infos[i].speed) / 1e6);
         }
     }
@@ -219,7 +219,7 @@ static void put_replica(void *arg, const struct serve_replica *replica)
                                   : UINT64_MAX;
     if (replica->registered && bytes != UINT64_MAX && r->n < REPLICA_METRICS_MAX) {
         bool seconds = !strcmp(r->metric->name, "holdfast_replica_unsent_seconds");
-        begin_sample(r, NULL, "{replica=\"%lu\"}", (unsigned long)replica->server_id);
+        begin_sample(r, nullptr, "{replica=\"%lu\"}", (unsigned long)replica->server_id);
         table_number(r->table, seconds ? lag_seconds(r->control->lag, bytes) : bytes);
         r->n++;
     }
@@ -240,7 +240,7 @@ static void begin_server_sample(const struct metric_rows *r, const struct record
 {
     LOCAL_BUF(address, 2 * sizeof s->address);
     put_label_value(&address, s->address);
-    begin_sample(r, NULL, "{address=\"%s\",replica=\"%lu\"}", buf_cstr(&address),
+    begin_sample(r, nullptr, "{address=\"%s\",replica=\"%lu\"}", buf_cstr(&address),
                  (unsigned long)s->server_id);
 }
 
@@ -323,9 +323,9 @@ void sql_show_metrics(struct sql_call *call)
         if (!r.metric->name[0] || (r.metric->at_leader && another_leads)) {
             continue;
         }
-        const char *value = r.metric->variable ? number_of(r.status, r.metric->variable) : NULL;
+        const char *value = r.metric->variable ? number_of(r.status, r.metric->variable) : nullptr;
         if (value) {
-            begin_sample(&r, NULL, "%s", "");
+            begin_sample(&r, nullptr, "%s", "");
             table_text(r.table, value);
         } else if (r.metric->make) {
             r.metric->make(&r);

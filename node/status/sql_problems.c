@@ -28,7 +28,7 @@ static void put_problems(struct table *table, const struct problem_list *list, u
                   p->is_passing ? SEVERITY_WARNING : problem_severity(p->kind), p->subject, since,
                   p->text, p->action, p->command, node);
         table_number_if(table, p->alarm, p->alarm);
-        table_text(table, p->code[0] ? p->code : NULL);
+        table_text(table, p->code[0] ? p->code : nullptr);
     }
 }
 
@@ -41,7 +41,7 @@ static void copy_problems(struct table *to, const struct table *from, bool criti
             problem_kind_find(table_cell_text(from, row, AT_PROBLEM_Kind));
         bool is_warning = !strcmp(table_cell_text(from, row, AT_PROBLEM_Severity),
                                   SEVERITY_WARNING);
-        uint64_t node = strtoull(table_cell_text(from, row, AT_PROBLEM_Node), NULL, 10);
+        uint64_t node = strtoull(table_cell_text(from, row, AT_PROBLEM_Node), nullptr, 10);
         if (is_warning != critical && (!kind || kind->scope == SCOPE_NODE || node == judge)) {
             table_copy_row(to, from, row);
         }
@@ -90,7 +90,7 @@ static void problems_gathered(void *arg, const struct gathered *all)
     const char *unknown = q->leader && q->leader != cluster_id(control->cluster) &&
                                   q->leader != cluster_leader(control->cluster)
                               ? "it is no longer the leader"
-                              : NULL;
+                              : nullptr;
     for (size_t i = 0; i < all->n_silent; i++) {
         unknown = all->silent[i].id == q->leader ? all->silent[i].why : unknown;
     }

@@ -205,7 +205,7 @@ struct env *env_uv_main(enum env_level level)
     if (error) {
         mem_free(l);
         errno = error;
-        return NULL;
+        return nullptr;
     }
     loop_bind_thread(l);
     return &l->env;
@@ -255,7 +255,7 @@ int env_uv_signal(struct env *env, int signum, void (*cb)(void *arg, int signum)
     s->next = l->signals; /* loop_end closes it, also if it cannot be started */
     l->signals = s;
     int rv = uv_signal_start(&s->handle, signal_arrived, signum);
-    return rv ? err_errno(NULL, -rv, "signal") : 0;
+    return rv ? err_errno(nullptr, -rv, "signal") : 0;
 }
 
 /* ---- timers ---- */
@@ -331,8 +331,8 @@ void timer_close(struct env_timer *timer)
 {
     struct loop *l = timer_loop(timer);
     struct timer_impl *t = timer->impl;
-    t->timer = NULL;
+    t->timer = nullptr;
     l->open--;
-    timer->impl = NULL;
+    timer->impl = nullptr;
     uv_close((uv_handle_t *)&t->handle, timer_freed);
 }

@@ -49,8 +49,8 @@ struct connecting {
 static void lookup_abandon(struct lookup *lookup)
 {
     env_timer_close(&lookup->patience);
-    lookup->waiting->lookup = NULL;
-    lookup->waiting = NULL;
+    lookup->waiting->lookup = nullptr;
+    lookup->waiting = nullptr;
     uv_cancel((uv_req_t *)&lookup->req); /* name_resolved is called in any case, and frees it */
 }
 
@@ -60,7 +60,7 @@ void connect_end(struct env_stream *stream)
     if (!c) {
         return;
     }
-    stream->connecting = NULL;
+    stream->connecting = nullptr;
     if (c->lookup) {
         lookup_abandon(c->lookup);
     }
@@ -79,13 +79,13 @@ static struct known_host *known_host_find(const struct loop *l, const struct env
             return &l->hosts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *known_host_get(struct env *env, const struct env_addr *name)
 {
     const struct known_host *known = known_host_find(CONTAINER_OF(env, struct loop, env), name);
-    return known ? known->ip : NULL;
+    return known ? known->ip : nullptr;
 }
 
 void known_host_set(struct env *env, const struct env_addr *name, const char *ip)
@@ -105,7 +105,7 @@ void known_host_set(struct env *env, const struct env_addr *name, const char *ip
 static void known_host_note(struct loop *l, const struct env_addr *name, const struct addrinfo *at)
 {
     char ip[sizeof l->hosts->ip];
-    if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST)) {
+    if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, nullptr, 0, NI_NUMERICHOST)) {
         known_host_set(&l->env, name, ip);
     }
 }
@@ -117,7 +117,7 @@ static void known_host_renew(struct loop *l, const struct env_addr *name,
     const struct known_host *known = known_host_find(l, name);
     for (const struct addrinfo *at = list; known && at; at = at->ai_next) {
         char ip[sizeof known->ip];
-        if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST) &&
+        if (!getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, nullptr, 0, NI_NUMERICHOST) &&
             !strcmp(ip, known->ip)) {
             return;
         }
@@ -152,7 +152,7 @@ void connect_done(struct link *link, int status)
     if (status < 0) {
         stream->connecting->error = status;
         link_close(link);
-        stream->link = NULL;
+        stream->link = nullptr;
         try_next_address(stream);
         return;
     }
@@ -204,7 +204,7 @@ static bool try_numeric_host(struct connecting *c, const char *host)
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                              .ai_flags = AI_NUMERICSERV | AI_NUMERICHOST};
     if (getaddrinfo(host, port, &hints, &c->list)) {
-        c->list = NULL;
+        c->list = nullptr;
         return false;
     }
     c->next = c->list;
@@ -218,7 +218,7 @@ static void name_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *li
     struct connecting *c = lookup->waiting;
     if (c) {
         env_timer_close(&lookup->patience);
-        c->lookup = NULL;
+        c->lookup = nullptr;
     } else if (list) {
         known_host_renew(lookup->loop, &lookup->name, list);
         freeaddrinfo(list);

@@ -82,7 +82,7 @@ static int make_durable(struct env *env, struct env_file *f, int oflags)
 int file_open(struct env *env, const char *path, int flags, struct env_file **file,
               struct errmsg *em)
 {
-    *file = NULL;
+    *file = nullptr;
     int oflags = open_flags(flags);
     int fd = open_retry(path, oflags);
     if (fd < 0) {
@@ -289,7 +289,7 @@ int file_list_dir(struct env *env, const char *path, void (*entry)(void *arg, co
     struct dirent **list;
     (void)env;
     /* alphasort compares bytes, because no locale is set */
-    int n = scandir(path, &list, NULL, alphasort);
+    int n = scandir(path, &list, nullptr, alphasort);
     if (n < 0) {
         return err_errno(em, errno, "cannot read directory %s", path);
     }

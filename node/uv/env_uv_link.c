@@ -78,7 +78,7 @@ void link_reset_at_close(struct link *link, bool resets)
 void link_close(struct link *link)
 {
     link_reset_at_close(link, false);
-    link->stream = NULL;
+    link->stream = nullptr;
     if (!link->closing) {
         link->closing = true;
         uv_close(&link->h.any, link_handle_closed); /* requests under way end with UV_ECANCELED */
@@ -279,7 +279,7 @@ static void linger_timed_out(uv_timer_t *timer)
 
 void link_linger(struct link *link)
 {
-    link->stream = NULL;
+    link->stream = nullptr;
     if (link->closing || !link->wrote || link_read(link, true) != 0) {
         link_close(link);
         return;

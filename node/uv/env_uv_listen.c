@@ -95,7 +95,7 @@ static bool peer_of_tcp(const struct sockaddr_storage *from, socklen_t len, stru
         /* IPv4 on an IPv6 socket */
         memmove(addr.host, addr.host + 7, strlen(addr.host + 7) + 1);
     }
-    addr.port = (uint16_t)strtoul(port, NULL, 10);
+    addr.port = (uint16_t)strtoul(port, nullptr, 10);
     memcpy(peer->host, addr.host, sizeof peer->host);
     env_addr_format(&addr, peer->text, sizeof peer->text);
     return true;
@@ -275,7 +275,7 @@ static int open_host(struct env_listener *l, struct errmsg *em)
     struct addrinfo *list, hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     int absent = EADDRNOTAVAIL, error = 0;
     env_addr_format(&l->addr, text, sizeof text);
-    int rv = getaddrinfo(l->addr.host, NULL, &hints, &list);
+    int rv = getaddrinfo(l->addr.host, nullptr, &hints, &list);
     if (rv) {
         return err_set(em, E_NOTFOUND, "cannot listen on %s: %s", text, gai_strerror(rv));
     }
@@ -299,7 +299,7 @@ int listener_open(struct env *env, const struct env_addr *addr,
 {
     struct loop *loop = loop_of(env);
     loop_check(loop);
-    *listener = NULL;
+    *listener = nullptr;
     struct env_listener *l = MEM_NEW(struct env_listener, .head.env = env, .loop = loop,
                                      .accepted = accepted, .owner = owner, .addr = *addr);
     loop->open++;

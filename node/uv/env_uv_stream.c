@@ -95,7 +95,7 @@ void stream_failed(struct env_stream *stream, int code, const char *why)
     connect_end(stream);
     if (stream->link) {
         link_close(stream->link);
-        stream->link = NULL;
+        stream->link = nullptr;
     }
     stream->handler->closed(stream->owner, code, why);
 }
@@ -143,7 +143,7 @@ int stream_connect(struct env *env, const struct env_addr *addr,
                    struct env_stream **stream)
 {
     loop_check(loop_of(env));
-    *stream = NULL;
+    *stream = nullptr;
     struct env_stream *s = stream_new(env, handler, owner);
     s->state = STREAM_CONNECTING;
     int rv = connect_start(s, addr);
@@ -173,8 +173,8 @@ int stream_attach(struct env *env, struct env_socket *socket,
     if (rv) {
         link_close(s->link);
         stream_free(s);
-        *stream = NULL;
-        return err_errno(NULL, -rv, "attach");
+        *stream = nullptr;
+        return err_errno(nullptr, -rv, "attach");
     }
     return 0;
 }
@@ -259,7 +259,7 @@ struct env_socket *stream_detach(struct env_stream *stream)
     loop_check(stream->loop);
     if (stream->state != STREAM_OPEN || link_pending(stream->link) ||
         uv_fileno(&stream->link->h.any, &fd) || (fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)) < 0) {
-        return NULL;
+        return nullptr;
     }
     struct env_socket *socket = MEM_NEW(struct env_socket, .head = stream->head, .fd = fd,
                                         .is_path = stream->link->h.any.type == UV_NAMED_PIPE);

@@ -164,15 +164,15 @@ void loop_post_lazily(struct env *to, struct env_msg *msg)
  * run in the next call. */
 static bool run_inbox(struct loop *l)
 {
-    struct env_msg *msg = atomic_exchange_explicit(&l->inbox, NULL, memory_order_seq_cst);
-    struct env_msg *first = NULL;
+    struct env_msg *msg = atomic_exchange_explicit(&l->inbox, nullptr, memory_order_seq_cst);
+    struct env_msg *first = nullptr;
     while (msg) {
         struct env_msg *next = msg->next;
         msg->next = first;
         first = msg;
         msg = next;
     }
-    bool any = first != NULL;
+    bool any = first != nullptr;
     while (first) {
         struct env_msg *next = first->next; /* run() may free the message or post it again */
         const char *from = first->from;
@@ -238,7 +238,7 @@ static void run_later(uv_idle_t *idle)
         loop_later_cancel(l, later);
         uint64_t began = loop_step(l);
         later->run(later);
-        loop_stepped(l, began, "a connection of", NULL);
+        loop_stepped(l, began, "a connection of", nullptr);
     }
 }
 
@@ -335,15 +335,15 @@ void loop_end(struct loop *l)
     }
     loop_drain_all(l);
     CHECK(TAILQ_EMPTY(&l->later));
-    uv_close((uv_handle_t *)&l->idle, NULL);
-    uv_close((uv_handle_t *)&l->wake, NULL);
-    uv_close((uv_handle_t *)&l->before, NULL);
-    uv_close((uv_handle_t *)&l->after, NULL);
+    uv_close((uv_handle_t *)&l->idle, nullptr);
+    uv_close((uv_handle_t *)&l->wake, nullptr);
+    uv_close((uv_handle_t *)&l->before, nullptr);
+    uv_close((uv_handle_t *)&l->after, nullptr);
     while (uv_run(&l->uv, UV_RUN_DEFAULT)) {
     }
     CHECK(uv_loop_close(&l->uv) == 0);
     close(l->wake_fd);
-    current = current == l ? NULL : current;
+    current = current == l ? nullptr : current;
     mem_free(l->read_buf);
     mem_free(l->hosts);
 }
@@ -366,33 +366,33 @@ static void *thread_main(void *arg)
         uv_run(&l->uv, UV_RUN_DEFAULT);
     }
     loop_end(l);
-    return NULL;
+    return nullptr;
 }
 
 int loop_spawn(struct env *env, const char *name, struct env **child)
 {
     struct loop *parent = loop_of(env);
     loop_check(parent);
-    *child = NULL;
+    *child = nullptr;
     struct loop *l = mem_new(sizeof *l);
     int error = loop_init(l, env->ops, name, env->level);
     if (error) {
         mem_free(l);
-        return err_errno(NULL, error, "spawn");
+        return err_errno(nullptr, error, "spawn");
     }
     l->parent = parent;
     sigset_t all, before; /* only the main thread gets signals */
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    error = pthread_create(&l->handle, NULL, thread_main, l);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    error = pthread_create(&l->handle, nullptr, thread_main, l);
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
     if (error) {
         struct loop *mine = current;
         loop_bind_thread(l);
         loop_end(l);
         current = mine;
         mem_free(l);
-        return err_errno(NULL, error, "spawn");
+        return err_errno(nullptr, error, "spawn");
     }
     l->next = parent->children;
     parent->children = l;
@@ -448,7 +448,7 @@ void loop_join(struct env *child)
     loop_check(l->parent);
     l->stop_msg.run = stop_arrived;
     loop_post(child, &l->stop_msg);
-    CHECK(pthread_join(l->handle, NULL) == 0);
+    CHECK(pthread_join(l->handle, nullptr) == 0);
     MEM_UNLINK(l->parent->children, l);
     mem_free(l);
 }

@@ -9,7 +9,7 @@ static const char *name_after_cluster(const char *user, const char *prefix)
     size_t n = strlen(prefix);
     return !strncmp(user, prefix, n) && strspn(user + n, "0123456789abcdef") == OWN_CLUSTER_DIGITS
                ? user + n + OWN_CLUSTER_DIGITS
-               : NULL;
+               : nullptr;
 }
 
 enum own_account own_account_meant_by(const char *user)

@@ -21,7 +21,7 @@ const struct problem_kind_row *problem_kind_find(const char *name)
             return &PROBLEM_KIND_ROWS[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *problem_severity(enum problem_kind kind)

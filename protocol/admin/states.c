@@ -24,7 +24,7 @@ const char *const FAILOVER_STATE_NAMES[FAILOVER_STATES] = {
 
 const char *const DRAIN_STATE_NAMES[DRAIN_STATES] = {"no", "restarting", "drained"};
 
-const char *const SATURATION_NAMES[SATURATIONS] = {NULL, "processor", "disk", "network"};
+const char *const SATURATION_NAMES[SATURATIONS] = {nullptr, "processor", "disk", "network"};
 
 const char *const DRILL_STATE_NAMES[DRILL_STATES] = {"none", "running", "passed", "failed"};
 

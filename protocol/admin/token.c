@@ -29,7 +29,8 @@ void token_derive_id(struct token *token)
 {
     static const unsigned char purpose[] = "holdfast token id";
     uint8_t digest[TLS_PSK_BYTES];
-    CHECK(HMAC(EVP_sha256(), token->key, sizeof token->key, purpose, sizeof purpose, digest, NULL));
+    CHECK(HMAC(EVP_sha256(), token->key, sizeof token->key, purpose, sizeof purpose, digest,
+               nullptr));
     hex_write(token->id, digest, TOKEN_ID_SIZE / 2);
 }
 
@@ -44,7 +45,7 @@ bool token_parse(const char *text, struct token *token)
         return false;
     }
     snprintf(token->member, sizeof token->member, "%s", text[n] ? text + n + 1 : "");
-    CHECK(HMAC(EVP_sha256(), bytes, sizeof bytes, purpose, sizeof purpose, token->key, NULL));
+    CHECK(HMAC(EVP_sha256(), bytes, sizeof bytes, purpose, sizeof purpose, token->key, nullptr));
     token_derive_id(token);
     return true;
 }

@@ -58,11 +58,11 @@ void buf_move(struct buf *to, struct buf *from)
 __attribute__((noinline)) static uint8_t *buf_make_room(struct buf *b, size_t n)
 {
     if (b->err) {
-        return NULL;
+        return nullptr;
     }
     if (n > b->max || b->len > b->max - n) {
         b->err = E_TOOBIG;
-        return NULL;
+        return nullptr;
     }
     size_t need = b->len + n;
     if (need > b->cap || !b->data) {
@@ -77,7 +77,7 @@ __attribute__((noinline)) static uint8_t *buf_make_room(struct buf *b, size_t n)
         uint8_t *data = b->secret ? malloc(cap + 1) : realloc(b->data, cap + 1);
         if (!data) {
             b->err = E_NOMEM;
-            return NULL;
+            return nullptr;
         }
         if (b->secret && b->data) { /* realloc would leave a copy in freed memory */
             memcpy(data, b->data, b->len);
@@ -135,7 +135,7 @@ void buf_vprintf(struct buf *b, const char *fmt, va_list ap)
 {
     va_list again;
     va_copy(again, ap);
-    int n = vsnprintf(NULL, 0, fmt, again);
+    int n = vsnprintf(nullptr, 0, fmt, again);
     va_end(again);
     if (n < 0) {
         b->err = E_INVALID;

@@ -59,11 +59,12 @@ void cur_copy(struct cur *c, void *to, size_t n)
 
 const char *cur_str_nul(struct cur *c, size_t *n)
 {
-    const uint8_t *nul = c->bad || c->p == c->end ? NULL : memchr(c->p, 0, (size_t)(c->end - c->p));
+    const uint8_t *nul = c->bad || c->p == c->end ? nullptr
+                                                  : memchr(c->p, 0, (size_t)(c->end - c->p));
     *n = 0;
     if (!nul) {
         c->bad = true;
-        return NULL;
+        return nullptr;
     }
     const char *text = (const char *)c->p;
     *n = (size_t)(nul - c->p);

@@ -62,7 +62,7 @@ static inline const uint8_t *cur_bytes(struct cur *c, uint64_t n)
 {
     if (c->bad || n > (uint64_t)(c->end - c->p)) {
         c->bad = true;
-        return NULL;
+        return nullptr;
     }
     const uint8_t *p = c->p;
     c->p += n;

@@ -24,7 +24,7 @@ static int parse_port(const char *text, uint16_t *port)
 int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *addr,
                    struct errmsg *em)
 {
-    const char *host = text, *port = NULL;
+    const char *host = text, *port = nullptr;
     size_t host_len = strlen(text);
     *addr = (struct env_addr){.port = default_port};
     if (text[0] == '/') {
@@ -37,7 +37,7 @@ int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *add
         }
         host = text + 1;
         host_len = (size_t)(close - host);
-        port = close[1] ? close + 2 : NULL;
+        port = close[1] ? close + 2 : nullptr;
     } else {
         const char *colon = strrchr(text, ':');
         if (colon && strchr(text, ':') == colon) {
@@ -114,7 +114,7 @@ int env_read_file(struct env *env, const char *path, struct buf *out, struct err
     if (rv) {
         return rv;
     }
-    uint8_t *to = size > SIZE_MAX ? NULL : buf_reserve(out, (size_t)size);
+    uint8_t *to = size > SIZE_MAX ? nullptr : buf_reserve(out, (size_t)size);
     if (!to) {
         return err_set(em, E_TOOBIG, "%s is too large: %llu bytes", path, (unsigned long long)size);
     }

@@ -327,7 +327,7 @@ static inline void env_timer_close(struct env_timer *timer)
 {
     if (timer->impl) {
         timer->env->ops->timer_close(timer);
-        timer->impl = NULL;
+        timer->impl = nullptr;
     }
 }
 
@@ -344,7 +344,7 @@ static inline void env_note_host(struct env *env, const struct env_addr *name, c
 
 static inline const char *env_find_host(struct env *env, const struct env_addr *name)
 {
-    return env->ops->find_host ? env->ops->find_host(env, name) : NULL;
+    return env->ops->find_host ? env->ops->find_host(env, name) : nullptr;
 }
 
 static inline int env_connect(struct env *env, const struct env_addr *addr,
@@ -417,7 +417,7 @@ static inline void env_stream_set_owner(struct env_stream *s,
 }
 static inline struct env_socket *env_stream_detach(struct env_stream *s)
 {
-    return ENV_OF(s)->ops->stream_detach ? ENV_OF(s)->ops->stream_detach(s) : NULL;
+    return ENV_OF(s)->ops->stream_detach ? ENV_OF(s)->ops->stream_detach(s) : nullptr;
 }
 static inline void env_stream_close(struct env_stream *s)
 {
@@ -427,7 +427,7 @@ static inline void env_stream_close(struct env_stream *s)
 static inline int env_open(struct env *env, const char *path, int flags, struct env_file **file,
                            struct errmsg *em)
 {
-    *file = NULL; /* so that *file is NULL if opening fails */
+    *file = nullptr; /* so that *file is NULL if opening fails */
     return env->ops->open(env, path, flags, file, em);
 }
 static inline int env_pread(struct env_file *f, void *data, size_t n, uint64_t at, size_t *got,
@@ -479,7 +479,7 @@ static inline void env_close(struct env_file *f) /* NULL is allowed */
     }
 }
 /* Declares a file that is closed at the end of its block. */
-#define LOCAL_FILE(name) __attribute__((cleanup(env_close_local))) struct env_file *name = NULL
+#define LOCAL_FILE(name) __attribute__((cleanup(env_close_local))) struct env_file *name = nullptr
 static inline void env_close_local(struct env_file **f)
 {
     env_close(*f);

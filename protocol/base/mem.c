@@ -51,7 +51,7 @@ void *mem_dup(const void *p, size_t n)
 
 char *mem_str(const char *s)
 {
-    return s ? mem_dup(s, strlen(s) + 1) : NULL;
+    return s ? mem_dup(s, strlen(s) + 1) : nullptr;
 }
 
 void mem_free(void *p)

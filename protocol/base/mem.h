@@ -27,7 +27,7 @@ static inline void mem_free_local(char **s)
         while (*at_ && *at_ != (item)) { \
             at_ = &(*at_)->next; \
         } \
-        *at_ = *at_ ? (item)->next : NULL; \
+        *at_ = *at_ ? (item)->next : nullptr; \
     } while (0)
 
 /* Returns a new string, formatted as by printf. */

@@ -13,11 +13,11 @@ static bool units_parse(const char *text, const char *letters, const uint64_t *f
                         uint64_t *result)
 {
     size_t digits = strspn(text, "0123456789");
-    const char *letter = text[digits] ? strchr(letters, text[digits]) : NULL;
-    if (digits == 0 || digits > DIGITS_MAX || text[digits + (letter != NULL)]) {
+    const char *letter = text[digits] ? strchr(letters, text[digits]) : nullptr;
+    if (digits == 0 || digits > DIGITS_MAX || text[digits + (letter != nullptr)]) {
         return false;
     }
-    uint64_t number = strtoull(text, NULL, 10), factor = letter ? factors[letter - letters] : 1;
+    uint64_t number = strtoull(text, nullptr, 10), factor = letter ? factors[letter - letters] : 1;
     if (number > INT64_MAX / factor) {
         return false;
     }

@@ -8,7 +8,7 @@
 static inline bool list_has_word(const char *list, const char *word)
 {
     size_t n = strlen(word);
-    for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
+    for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : nullptr) {
         if (strcspn(at, ",") == n && !memcmp(at, word, n)) {
             return true;
         }

@@ -24,7 +24,7 @@ struct lag_mark {
 
 void applied_lag_note(struct applied_lag *lag, const struct gtid_set *held, double now)
 {
-    struct lag_mark *last = lag->n ? &lag->marks[lag->n - 1] : NULL;
+    struct lag_mark *last = lag->n ? &lag->marks[lag->n - 1] : nullptr;
     bool is_exact = lag->noted_at > 0 && now - lag->noted_at < GAP_S;
     lag->noted_at = now;
     if (last && gtid_set_equal(last->held, held)) {

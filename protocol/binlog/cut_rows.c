@@ -25,7 +25,7 @@ static void cut_rows_forget_tables(struct cut_rows *cut)
         mem_free((void *)cut->tables[i].body.data);
     }
     cut->n_tables = 0;
-    cut->current = NULL;
+    cut->current = nullptr;
 }
 
 void cut_rows_free(struct cut_rows *cut)
@@ -42,21 +42,21 @@ static struct cut_table *cut_rows_find_table(struct cut_rows *cut, uint64_t id)
             return &cut->tables[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int cut_rows_add_table(struct cut_rows *cut, const struct event_format *f,
                               const uint8_t *event, size_t n)
 {
     struct cur c;
-    if (event_body(f, event, n, &c, NULL) || cut->n_tables == TABLES_MAX ||
+    if (event_body(f, event, n, &c, nullptr) || cut->n_tables == TABLES_MAX ||
         cur_left(&c) > CUT_ROWS_BYTES) {
         return E_MALFORMED;
     }
     struct span body = {c.p, cur_left(&c)};
     uint64_t id = cur_le(&c, 6);
     if (cur_ok(&c) && !cut_rows_find_table(cut, id)) {
-        cut->current = NULL;
+        cut->current = nullptr;
         cut->tables = mem_grow(cut->tables, cut->n_tables + 1, sizeof *cut->tables);
         cut->tables[cut->n_tables++] =
             (struct cut_table){.id = id,
@@ -132,7 +132,7 @@ static int cut_rows_add_rows(struct cut_rows *cut, const struct event_format *f,
     LOCAL_BUF(unpacked, EVENT_SIZE_MAX);
     struct rows_event rows;
     struct table_map map;
-    int rv = rows_event_read(f, event, n, &unpacked, &rows, NULL);
+    int rv = rows_event_read(f, event, n, &unpacked, &rows, nullptr);
     if (rv || !cur_left(&rows.rows)) {
         return rv;
     }
@@ -141,13 +141,13 @@ static int cut_rows_add_rows(struct cut_rows *cut, const struct event_format *f,
         (table->is_for_probes && probe_is_row(rows.rows))) {
         return table ? 0 : E_MALFORMED;
     }
-    rv = table_map_read_body(f->flavour, table->body, &map, NULL);
+    rv = table_map_read_body(f->flavour, table->body, &map, nullptr);
     if (rv) {
         return rv;
     }
     struct cell *before = mem_array(2 * map.n + 1, sizeof *before), *after = before + map.n;
     while (!cut->list.err && cut_rows_wants(cut, table) &&
-           (rv = rows_next(&rows, &map, before, after, NULL)) > 0) {
+           (rv = rows_next(&rows, &map, before, after, nullptr)) > 0) {
         LOCAL_BUF(old_row, CUT_ROWS_BYTES);
         LOCAL_BUF(new_row, CUT_ROWS_BYTES);
         cut_rows_put_row(&map, after, before, &new_row);

@@ -46,7 +46,7 @@ const char *event_type_name(uint8_t type)
 
 bool event_type_is_known(uint8_t type)
 {
-    return type_names[type] != NULL;
+    return type_names[type] != nullptr;
 }
 
 /* ---- header ---- */
@@ -211,7 +211,7 @@ int event_malformed(const uint8_t *event, size_t n, struct errmsg *em)
 int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t n,
                       struct event_rotate *r, struct errmsg *em)
 {
-    struct cur c = cur_of(NULL, 0);
+    struct cur c = cur_of(nullptr, 0);
     int rc = event_body(f, event, n, &c, em);
     if (!rc && event[TYPE_OFFSET] != EVENT_ROTATE) {
         rc = err_set(em, E_MALFORMED, "%s event instead of Rotate",
@@ -455,7 +455,7 @@ void event_build_crashed_file(struct buf *out, const uint8_t *fde, const struct 
     enum { EMPTY_SET_SIZE = 8 };
     size_t file = out->len;
     buf_bytes(out, EVENT_MAGIC, EVENT_MAGIC_SIZE);
-    (void)event_build_format(out, fde, event_size(fde), EVENT_FDE_CREATED_0, NULL);
+    (void)event_build_format(out, fde, event_size(fde), EVENT_FDE_CREATED_0, nullptr);
     size_t end = out->len - file + EVENT_HEADER_SIZE + EMPTY_SET_SIZE +
                  event_crc_size(f, EVENT_PREVIOUS_GTIDS);
     size_t start = build_begin(out, EVENT_PREVIOUS_GTIDS, server_id, end, EVENT_FLAG_IGNORABLE);

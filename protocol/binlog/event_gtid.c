@@ -227,6 +227,6 @@ int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t 
 {
     *set = event[4] == EVENT_GTID_LIST        ? gtid_set_new(FLAVOUR_MARIADB)
            : event[4] == EVENT_PREVIOUS_GTIDS ? gtid_set_new(FLAVOUR_MYSQL)
-                                              : NULL;
-    return *set ? event_gtid_list_read(f, event, n, *set, NULL, em) : 0;
+                                              : nullptr;
+    return *set ? event_gtid_list_read(f, event, n, *set, nullptr, em) : 0;
 }

@@ -125,14 +125,14 @@ struct span event_query_databases(const struct event_query *q)
             return (struct span){value + 1, (size_t)(status.p - value) - 1};
         }
     }
-    return (struct span){NULL, 0};
+    return (struct span){nullptr, 0};
 }
 
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n)
 {
     struct cur body;
     if (f->flavour != FLAVOUR_MYSQL || event[4] != EVENT_QUERY ||
-        event_body(f, event, n, &body, NULL)) {
+        event_body(f, event, n, &body, nullptr)) {
         return 0;
     }
     cur_skip(&body, 4 + 4 + 1 + 2);
@@ -202,7 +202,7 @@ static int info_put_gtid_list(const struct event_format *f, const uint8_t *event
 {
     bool mariadb = event[4] == EVENT_GTID_LIST;
     LOCAL_GTIDS(set) = gtid_set_new(mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
-    int rv = event_gtid_list_read(f, event, n, set, NULL, em);
+    int rv = event_gtid_list_read(f, event, n, set, nullptr, em);
     LOCAL_BUF(text, TEXT_MAX);
     if (!rv) {
         gtid_set_print(set, &text);

@@ -103,9 +103,9 @@ struct filter *filter_new(const struct filter_options *options)
 {
     struct filter *f = MEM_NEW(struct filter, .options = *options, .copy.max = EVENT_SIZE_MAX,
                                .unpacked.max = EVENT_SIZE_MAX, .shown_ids.max = SHOWN_IDS_MAX);
-    f->patterns = options->tables.patterns ? mem_str(options->tables.patterns) : NULL;
+    f->patterns = options->tables.patterns ? mem_str(options->tables.patterns) : nullptr;
     f->options.tables.patterns = f->patterns;
-    f->omitted_rows = options->omitted_rows ? mem_str(options->omitted_rows) : NULL;
+    f->omitted_rows = options->omitted_rows ? mem_str(options->omitted_rows) : nullptr;
     f->options.omitted_rows = f->omitted_rows;
     filter_queue_init(&f->queue);
     return f;
@@ -118,8 +118,8 @@ static void free_buffers(struct filter *f)
     buf_free(&f->unpacked);
     payload_stream_free(f->stream);
     payload_packer_free(f->packer);
-    f->stream = NULL;
-    f->packer = NULL;
+    f->stream = nullptr;
+    f->packer = nullptr;
 }
 
 void filter_rest(struct filter *f)
@@ -617,7 +617,7 @@ static int take_other_event(struct filter *f, const struct fed_event *e, struct 
     case EVENT_EXECUTE_LOAD_QUERY: return take_query(f, e, em);
     case EVENT_TRANSACTION_PAYLOAD: return take_payload(f, e, em);
     case EVENT_MARIADB_GTID:
-        f->in_group = !event_gtid_read(e->format, e->bytes, e->size, &g, NULL) &&
+        f->in_group = !event_gtid_read(e->format, e->bytes, e->size, &g, nullptr) &&
                       !(g.flags & GTID_STANDALONE);
         return show_event(f, e, em);
     case EVENT_GTID:

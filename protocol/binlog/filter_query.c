@@ -145,7 +145,7 @@ enum filter_query_result filter_query_judge(const struct table_list *tables, enu
 
 static void mask_database(const struct table_list *tables, uint8_t *name, size_t n)
 {
-    if (n && !table_list_has(tables, (const char *)name, NULL)) {
+    if (n && !table_list_has(tables, (const char *)name, nullptr)) {
         memset(name, '_', n);
     }
 }

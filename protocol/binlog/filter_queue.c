@@ -39,13 +39,13 @@ uint8_t *filter_queue_add(struct filter_queue *q, const struct queued_event *eve
         buf_consume(&q->bytes, q->next);
         q->next = q->held = 0;
     }
-    uint8_t *to = event->n <= EVENT_SIZE_MAX ? buf_extend(&q->bytes, room_for(event)) : NULL;
-    return to ? (uint8_t *)memcpy(to, event, sizeof *event) + sizeof *event : NULL;
+    uint8_t *to = event->n <= EVENT_SIZE_MAX ? buf_extend(&q->bytes, room_for(event)) : nullptr;
+    return to ? (uint8_t *)memcpy(to, event, sizeof *event) + sizeof *event : nullptr;
 }
 
 uint8_t *filter_queue_first_held(struct filter_queue *q)
 {
-    return q->held < q->bytes.len ? (uint8_t *)(event_at(q, q->held) + 1) : NULL;
+    return q->held < q->bytes.len ? (uint8_t *)(event_at(q, q->held) + 1) : nullptr;
 }
 
 void filter_queue_hide_held(struct filter_queue *q)
@@ -62,7 +62,7 @@ void filter_queue_release(struct filter_queue *q)
 
 struct queued_event *filter_queue_take(struct filter_queue *q)
 {
-    struct queued_event *event = q->next < q->held ? event_at(q, q->next) : NULL;
+    struct queued_event *event = q->next < q->held ? event_at(q, q->next) : nullptr;
     q->next += event ? room_for(event) : 0;
     return event;
 }

@@ -11,7 +11,7 @@ int fragment_read(struct cur body, uint32_t previous, struct fragment *fragment,
     fragment->number = cur_u32(&body);
     cur_skip(&body, cur_u8(&body) & HAS_ORIGINAL_SIZE ? 8 : 0);
     fragment->chunk = body;
-    const uint8_t *header = previous ? NULL : cur_bytes(&body, EVENT_HEADER_SIZE);
+    const uint8_t *header = previous ? nullptr : cur_bytes(&body, EVENT_HEADER_SIZE);
     if (!cur_ok(&body) || (header && !event_is_rows(header[TYPE_AT])) ||
         fragment->number != previous + 1 || fragment->number > fragment->count) {
         return err_set(em, E_MALFORMED, "a fragment of a row event is malformed or out of order");

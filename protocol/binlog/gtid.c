@@ -17,7 +17,7 @@ bool gtid_set_pick(const struct gtid_set *set, struct gtid *gtid)
 {
     size_t at = 0;
     if (set->flavour == FLAVOUR_MARIADB) {
-        return gtid_set_next(set, &at, gtid, NULL);
+        return gtid_set_next(set, &at, gtid, nullptr);
     }
     if (set->sid_count) {
         const struct gtid_sid *sid = &set->sids[set->sid_count - 1];
@@ -34,7 +34,7 @@ void gtid_set_cut(struct gtid_set *set, size_t max)
     struct gtid gtid;
     size_t at = 0;
     if (set->flavour == FLAVOUR_MARIADB && set->total > max) {
-        while (few.total < max && gtid_set_next(set, &at, &gtid, NULL) &&
+        while (few.total < max && gtid_set_next(set, &at, &gtid, nullptr) &&
                !gtid_set_add(&few, &gtid)) {
         }
         *set = few;
@@ -505,7 +505,7 @@ struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set
         return lacking;
     }
     struct gtid_set *left = gtid_set_new(FLAVOUR_MARIADB);
-    while (gtid_set_next(lacking, &at, &pair, NULL)) {
+    while (gtid_set_next(lacking, &at, &pair, nullptr)) {
         if (!has_end_of_held(held, has, applied, pair.domain)) {
             (void)gtid_set_add(left, &pair); /* cannot fail: the pair was in a set before */
         }
@@ -516,9 +516,9 @@ struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set
 
 struct gtid_set *gtid_position_within(const struct gtid_set *applied, const struct gtid_set *held)
 {
-    struct gtid_set *within = applied ? gtid_set_new(FLAVOUR_MARIADB) : NULL;
+    struct gtid_set *within = applied ? gtid_set_new(FLAVOUR_MARIADB) : nullptr;
     struct gtid pair, end;
-    for (size_t at = 0; applied && gtid_set_next(applied, &at, &pair, NULL);) {
+    for (size_t at = 0; applied && gtid_set_next(applied, &at, &pair, nullptr);) {
         bool is_beyond = gtid_set_newest(held, pair.domain, &end) && pair.gno > end.gno;
         (void)gtid_set_add(within, is_beyond ? &end : &pair);
     }
@@ -552,7 +552,7 @@ static uint64_t pair_first_lacking(const struct gtid_set *has, const struct gtid
     if (gtid_set_last(has, pair->domain, pair->server, &other) && other.gno < pair->gno) {
         return other.gno + 1;
     }
-    while (gtid_set_next(has, &at, &other, NULL)) {
+    while (gtid_set_next(has, &at, &other, nullptr)) {
         if (other.domain == pair->domain && other.gno < pair->gno && other.gno > before) {
             before = other.gno;
         }
@@ -568,7 +568,7 @@ uint64_t gtid_lacking_count(const struct gtid_set *lacking, const struct gtid_se
     if (gtid_set_flavour(lacking) != FLAVOUR_MARIADB) {
         return gtid_set_count(lacking);
     }
-    while (gtid_set_next(lacking, &at, &pair, NULL)) {
+    while (gtid_set_next(lacking, &at, &pair, nullptr)) {
         uint64_t more = pair.gno - pair_first_lacking(has, &pair) + 1;
         n = more > UINT64_MAX - n ? UINT64_MAX : n + more;
     }
@@ -580,7 +580,7 @@ bool gtid_lacking_is_known(const struct gtid_set *lacking, const struct gtid_set
     struct gtid pair, last;
     size_t at = 0;
     while (gtid_set_flavour(lacking) == FLAVOUR_MARIADB &&
-           gtid_set_next(lacking, &at, &pair, NULL)) {
+           gtid_set_next(lacking, &at, &pair, nullptr)) {
         if (!gtid_set_last(has, pair.domain, pair.server, &last)) {
             return false;
         }
@@ -594,7 +594,7 @@ static void print_lacking_pairs(const struct gtid_set *lacking, const struct gti
     struct gtid pair;
     size_t at = 0;
     const char *comma = "";
-    while (gtid_set_next(lacking, &at, &pair, NULL)) {
+    while (gtid_set_next(lacking, &at, &pair, nullptr)) {
         uint64_t first = pair_first_lacking(has, &pair);
         buf_str(out, comma);
         if (first < pair.gno) {
@@ -636,11 +636,11 @@ struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has)
     struct gtid first, own;
     uint64_t last;
     if (!cuts) {
-        return NULL;
+        return nullptr;
     }
     LOCAL_GTIDS(found) = gtid_set_new(gtid_set_flavour(has));
     if (gtid_set_flavour(has) == FLAVOUR_MYSQL) {
-        (void)gtid_set_parse(found, cuts, strlen(cuts), NULL);
+        (void)gtid_set_parse(found, cuts, strlen(cuts), nullptr);
         (void)gtid_set_intersect(found, has);
     }
     while (gtid_set_flavour(has) == FLAVOUR_MARIADB && gtid_next_cut(&cuts, &first, &last)) {
@@ -649,5 +649,5 @@ struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has)
             (void)gtid_set_add(found, &own);
         }
     }
-    return gtid_set_is_empty(found) ? NULL : gtid_set_copy(found);
+    return gtid_set_is_empty(found) ? nullptr : gtid_set_copy(found);
 }

@@ -43,8 +43,8 @@ static size_t pair_place(const struct gtid_set *set, uint32_t domain, uint32_t s
 static struct gtid_pair *pair_find(const struct gtid_set *set, uint32_t domain, uint32_t server)
 {
     size_t at = pair_place(set, domain, server);
-    struct gtid_pair *pair = at < set->total ? &set->pairs[at] : NULL;
-    return pair && pair->domain == domain && pair->server == server ? pair : NULL;
+    struct gtid_pair *pair = at < set->total ? &set->pairs[at] : nullptr;
+    return pair && pair->domain == domain && pair->server == server ? pair : nullptr;
 }
 
 static size_t domain_place(const struct gtid_set *set, uint32_t domain)
@@ -56,7 +56,8 @@ static size_t domain_place(const struct gtid_set *set, uint32_t domain)
 static struct gtid_domain *domain_find(const struct gtid_set *set, uint32_t domain)
 {
     size_t at = domain_place(set, domain);
-    return at < set->domain_count && set->domains[at].domain == domain ? &set->domains[at] : NULL;
+    return at < set->domain_count && set->domains[at].domain == domain ? &set->domains[at]
+                                                                       : nullptr;
 }
 
 static void gtid_of(const struct gtid_pair *pair, struct gtid *gtid)
@@ -149,7 +150,8 @@ static bool mariadb_contains(const struct gtid_set *set, const struct gtid *gtid
 
 bool gtid_set_newest(const struct gtid_set *set, uint32_t domain, struct gtid *gtid)
 {
-    const struct gtid_domain *d = set->flavour == FLAVOUR_MARIADB ? domain_find(set, domain) : NULL;
+    const struct gtid_domain *d = set->flavour == FLAVOUR_MARIADB ? domain_find(set, domain)
+                                                                  : nullptr;
     if (!d) {
         return false;
     }
@@ -162,7 +164,7 @@ bool gtid_set_newest(const struct gtid_set *set, uint32_t domain, struct gtid *g
 bool gtid_set_last(const struct gtid_set *set, uint32_t domain, uint32_t server, struct gtid *gtid)
 {
     const struct gtid_pair *pair = set->flavour == FLAVOUR_MARIADB ? pair_find(set, domain, server)
-                                                                   : NULL;
+                                                                   : nullptr;
     if (pair) {
         gtid_of(pair, gtid);
     }
@@ -201,7 +203,7 @@ static void domains_update_newest(struct gtid_set *set)
     size_t kept = 0, from = 0;
     for (size_t i = 0; i < set->domain_count; i++) {
         struct gtid_domain d = set->domains[i];
-        const struct gtid_pair *highest = NULL;
+        const struct gtid_pair *highest = nullptr;
         bool has_newest = false;
         for (; from < set->total && set->pairs[from].domain == d.domain; from++) {
             has_newest |= set->pairs[from].server == d.newest;
@@ -342,7 +344,7 @@ static void state_from_list(struct gtid_set *set, struct listed_pair *list, size
     size_t newest_place = 0;
     for (size_t i = 0; i < count; i++) {
         const struct gtid_pair *pair = &list[i].pair;
-        struct gtid_pair *last = set->total ? &set->pairs[set->total - 1] : NULL;
+        struct gtid_pair *last = set->total ? &set->pairs[set->total - 1] : nullptr;
         if (last && !compare_pairs(last, pair)) {
             last->seq = pair->seq > last->seq ? pair->seq : last->seq;
         } else {
@@ -359,7 +361,7 @@ static void state_from_list(struct gtid_set *set, struct listed_pair *list, size
 
 static int mariadb_parse(struct gtid_set *set, struct cur *c, struct errmsg *em)
 {
-    struct listed_pair *list = NULL;
+    struct listed_pair *list = nullptr;
     size_t count = 0, cap = 0;
     int rc = 0;
     gtid_skip_blanks(c);
@@ -405,7 +407,7 @@ static void mariadb_encode(const struct gtid_set *set, struct buf *out)
 {
     struct gtid gtid;
     buf_u32(out, (uint32_t)set->total);
-    for (size_t at = 0; gtid_set_next(set, &at, &gtid, NULL);) {
+    for (size_t at = 0; gtid_set_next(set, &at, &gtid, nullptr);) {
         buf_u32(out, gtid.domain);
         buf_u32(out, gtid.server);
         buf_u64(out, gtid.gno);
@@ -467,7 +469,7 @@ void gtid_unlogged_mark(struct gtid_set **marks, uint32_t domain, uint64_t numbe
 
 struct gtid_set *gtid_unlogged_marks(const struct gtid_set *held, const struct gtid_set *has)
 {
-    struct gtid_set *marks = NULL;
+    struct gtid_set *marks = nullptr;
     struct gtid gtid;
     size_t at = 0;
     bool newest;
@@ -483,7 +485,7 @@ void gtid_unlogged_add(struct gtid_set *set, const struct gtid_set *marks)
 {
     struct gtid mark, newest;
     size_t at = 0;
-    while (marks && gtid_set_next(marks, &at, &mark, NULL)) {
+    while (marks && gtid_set_next(marks, &at, &mark, nullptr)) {
         bool known = gtid_set_newest(set, mark.domain, &newest);
         if (!gtid_set_add(set, &mark) && known) {
             (void)gtid_set_add(set, &newest);
@@ -493,10 +495,10 @@ void gtid_unlogged_add(struct gtid_set *set, const struct gtid_set *marks)
 
 struct gtid_set *gtid_unlogged_take(struct gtid_set *set)
 {
-    struct gtid_set *marks = NULL;
+    struct gtid_set *marks = nullptr;
     struct gtid gtid;
     size_t at = 0;
-    while (gtid_set_next(set, &at, &gtid, NULL)) {
+    while (gtid_set_next(set, &at, &gtid, nullptr)) {
         if (gtid.server == 0) {
             gtid_unlogged_mark(&marks, gtid.domain, gtid.gno);
         }

@@ -32,7 +32,7 @@ static size_t sid_place(const struct gtid_set *set, const struct gtid_sid *key, 
 
 static void sid_init(struct gtid_sid *sid, const uint8_t uuid[16], const char *tag)
 {
-    *sid = (struct gtid_sid){.at = NULL};
+    *sid = (struct gtid_sid){.at = nullptr};
     memcpy(sid->uuid, uuid, sizeof sid->uuid);
     memcpy(sid->tag, tag, strlen(tag));
 }
@@ -185,7 +185,7 @@ static bool mysql_equal(const struct gtid_set *a, const struct gtid_set *b)
 static void sid_add(struct gtid_set *set, struct gtid_sid *sid, uint64_t n)
 {
     size_t at = interval_place(sid, n);
-    struct gtid_interval *here = at < sid->count ? &sid->at[at] : NULL;
+    struct gtid_interval *here = at < sid->count ? &sid->at[at] : nullptr;
     if (!here || n + 1 < here->start) {
         sid_push(sid, 0, 0);
         memmove(&sid->at[at + 1], &sid->at[at], (sid->count - 1 - at) * sizeof *sid->at);
@@ -272,7 +272,7 @@ static void intervals_unite(struct gtid_sid *out, const struct gtid_sid *a,
     while (i < a->count || k < b->count) {
         bool from_a = k == b->count || (i < a->count && a->at[i].start <= b->at[k].start);
         struct gtid_interval next = from_a ? a->at[i++] : b->at[k++];
-        struct gtid_interval *last = out->count ? &out->at[out->count - 1] : NULL;
+        struct gtid_interval *last = out->count ? &out->at[out->count - 1] : nullptr;
         if (last && next.start <= last->end) {
             last->end = next.end > last->end ? next.end : last->end;
         } else {
@@ -287,7 +287,7 @@ static void sid_combine(struct gtid_sid *sid, const struct gtid_sid *other,
                                         const struct gtid_sid *))
 {
     struct gtid_sid made = *sid;
-    made.at = NULL;
+    made.at = nullptr;
     made.count = made.cap = 0;
     combine(&made, sid, other);
     mem_free(sid->at);
@@ -458,7 +458,7 @@ static int parse_intervals(struct gtid_set *set, struct cur *c, const uint8_t uu
                            struct errmsg *em)
 {
     char tag[GTID_TAG_MAX + 1] = "";
-    struct gtid_sid key, *sid = NULL;
+    struct gtid_sid key, *sid = nullptr;
     while (cur_peek_u8(c) == ':') {
         uint64_t first, last;
         cur_skip(c, 1);
@@ -471,7 +471,7 @@ static int parse_intervals(struct gtid_set *set, struct cur *c, const uint8_t uu
             if (cur_peek_u8(c) != ':') {
                 return E_INVALID; /* a tag without a number */
             }
-            sid = NULL;
+            sid = nullptr;
             continue;
         }
         if (!gtid_read_number(c, GTID_GNO_MAX, &first)) {
@@ -609,7 +609,7 @@ static void mysql_encode(const struct gtid_set *set, struct buf *out)
 /* Reads one (uuid, tag) with its intervals. Appends it to `set` unless it has no intervals. */
 static int decode_sid(struct gtid_set *set, struct cur *c, bool tagged)
 {
-    struct gtid_sid key = {.at = NULL};
+    struct gtid_sid key = {.at = nullptr};
     cur_copy(c, key.uuid, sizeof key.uuid);
     if (tagged) {
         uint64_t tag_len = gtid_read_varint(c);
@@ -692,9 +692,9 @@ struct gtid_set *gtid_set_of_owned(const char *text)
             plain[n++] = *text++;
         }
     }
-    if (gtid_set_parse(set, plain, n, NULL)) {
+    if (gtid_set_parse(set, plain, n, nullptr)) {
         gtid_set_free(set);
-        return NULL;
+        return nullptr;
     }
     return set;
 }

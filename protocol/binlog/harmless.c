@@ -79,9 +79,9 @@ static bool may_be_note_of_restart(const struct event_query *q)
 bool harmless_read_statement(const struct event_format *f, const uint8_t *event, size_t n,
                              uint8_t type, struct buf *text, struct event_query *q)
 {
-    if (event_query_read(f, event, n, q, NULL) ||
+    if (event_query_read(f, event, n, q, nullptr) ||
         (type == EVENT_QUERY_COMPRESSED &&
-         deflated_unpack(cur_of(q->text, q->text_len), text, NULL))) {
+         deflated_unpack(cur_of(q->text, q->text_len), text, nullptr))) {
         return false;
     }
     if (type == EVENT_QUERY_COMPRESSED) {
@@ -124,14 +124,14 @@ static bool is_harmless_payload(const struct event_format *f, const uint8_t *eve
     struct event_format inner = *f;
     struct event_payload payload;
     struct event_header h;
-    if (event_payload_read(f, event, n, &payload, NULL) ||
-        event_payload_unpack(&payload, &events, NULL)) {
+    if (event_payload_read(f, event, n, &payload, nullptr) ||
+        event_payload_unpack(&payload, &events, nullptr)) {
         buf_str(what, "compressed rows");
         return false;
     }
     inner.checksum = CHECKSUM_NONE;
     struct cur c = cur_of(events.data, events.len);
-    while (!event_peek(c.p, cur_left(&c), &h, NULL) && (event = cur_bytes(&c, h.size))) {
+    while (!event_peek(c.p, cur_left(&c), &h, nullptr) && (event = cur_bytes(&c, h.size))) {
         if (h.type != EVENT_TRANSACTION_PAYLOAD && !harmless_event(&inner, event, h.size, what)) {
             return false;
         }
@@ -149,7 +149,7 @@ bool harmless_event(const struct event_format *f, const uint8_t *event, size_t n
 {
     struct event_header h;
     struct cur body, db, table;
-    if (event_header_read(event, n, &h, NULL) || !harmless_must_judge(h.type)) {
+    if (event_header_read(event, n, &h, nullptr) || !harmless_must_judge(h.type)) {
         return true;
     }
     if (h.type != EVENT_TABLE_MAP) {
@@ -157,7 +157,7 @@ bool harmless_event(const struct event_format *f, const uint8_t *event, size_t n
                                                    : is_harmless_query(f, event, n, h.type, what);
     }
     buf_str(what, "rows");
-    if (!table_map_read_head(f, event, n, &body, &db, &table, NULL) && cur_ok(&body)) {
+    if (!table_map_read_head(f, event, n, &body, &db, &table, nullptr) && cur_ok(&body)) {
         buf_printf(what, " of %.*s.%.*s", (int)cur_left(&db), (const char *)db.p,
                    (int)cur_left(&table), (const char *)table.p);
     }

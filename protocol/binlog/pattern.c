@@ -18,7 +18,7 @@ static bool is_same_byte(char a, char b, bool ignores_case)
 
 static bool name_matches(const char *pattern, const char *end, const char *name, bool ignores_case)
 {
-    const char *after_star = NULL, *retry = NULL;
+    const char *after_star = nullptr, *retry = nullptr;
     while (*name) {
         if (pattern < end && (*pattern == '*' || *pattern == '%')) {
             after_star = ++pattern;
@@ -95,7 +95,7 @@ bool pattern_matches(const char *patterns, const char *db, const char *table)
 
 bool pattern_may_match_in(const char *patterns, const char *db)
 {
-    return pattern_matches(patterns, db, NULL);
+    return pattern_matches(patterns, db, nullptr);
 }
 
 int pattern_check_qualified(const char *patterns, struct errmsg *em)

@@ -40,8 +40,8 @@ static bool probe_unpack(const struct event_format *f, const uint8_t *event, siz
 {
     struct event_payload payload;
     return event[4] == EVENT_TRANSACTION_PAYLOAD &&
-           !event_payload_read(f, event, n, &payload, NULL) && payload.size <= PROBE_BYTES_MAX &&
-           !event_payload_unpack(&payload, events, NULL);
+           !event_payload_read(f, event, n, &payload, nullptr) && payload.size <= PROBE_BYTES_MAX &&
+           !event_payload_unpack(&payload, events, nullptr);
 }
 
 static bool probe_may_have_plain(const struct event_format *f, const uint8_t *event, size_t n)
@@ -54,7 +54,7 @@ static bool probe_may_have_plain(const struct event_format *f, const uint8_t *ev
     case EVENT_ROWS_QUERY:
     case EVENT_ANNOTATE_ROWS: return bytes_contain(event, n, PROBE_KEY);
     case EVENT_QUERY:
-        return !event_query_read(f, event, n, &q, NULL) &&
+        return !event_query_read(f, event, n, &q, nullptr) &&
                (event_query_is(&q, "BEGIN") ||
                 (event_query_begins(&q, "SAVEPOINT ") &&
                  bytes_contain(q.text, q.text_len, PROBE_SAVEPOINT)));
@@ -72,7 +72,7 @@ bool probe_may_have_event(const struct event_format *f, const uint8_t *event, si
     struct event_header h;
     struct cur c = cur_of(events.data, events.len);
     inner.checksum = CHECKSUM_NONE;
-    while (!event_peek(c.p, cur_left(&c), &h, NULL) && h.size <= cur_left(&c) &&
+    while (!event_peek(c.p, cur_left(&c), &h, nullptr) && h.size <= cur_left(&c) &&
            probe_may_have_plain(&inner, c.p, h.size)) {
         cur_skip(&c, h.size);
     }

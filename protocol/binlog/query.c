@@ -457,7 +457,7 @@ static void visit_target(struct statement *s, const struct target *t)
     bool db_is_utf8 = name_to_utf8(t->has_default_db ? QUERY_UTF8 : s->lex.charset, t->db, db);
     bool is_utf8 = name_to_utf8(s->lex.charset, t->table, table) && db_is_utf8;
     visitor->found(visitor->arg,
-                   &(struct query_name){db, table[0] ? table : NULL, t->written, is_utf8,
+                   &(struct query_name){db, table[0] ? table : nullptr, t->written, is_utf8,
                                         t->is_model, t->is_new, t->has_default_db});
 }
 

@@ -52,8 +52,8 @@ int rows_event_read(const struct event_format *f, const uint8_t *event, size_t n
     }
     uint64_t columns = cur_lenenc(&c);
     rows->columns = columns;
-    rows->in_before = rows->kind != ROWS_INSERT ? cur_bytes(&c, (columns + 7) / 8) : NULL;
-    rows->in_after = rows->kind != ROWS_DELETE ? cur_bytes(&c, (columns + 7) / 8) : NULL;
+    rows->in_before = rows->kind != ROWS_INSERT ? cur_bytes(&c, (columns + 7) / 8) : nullptr;
+    rows->in_after = rows->kind != ROWS_DELETE ? cur_bytes(&c, (columns + 7) / 8) : nullptr;
     if (!cur_ok(&c) || columns > UINT16_MAX || !event_is_rows(type)) {
         return event_malformed(event, n, em);
     }
@@ -110,7 +110,7 @@ static const uint8_t *read_diff_bits(struct cur *c, const struct table_map *map)
     for (size_t i = 0; i < map->n; i++) {
         documents += map->columns[i].type == TYPE_JSON;
     }
-    return options ? cur_bytes(c, (documents + 7) / 8) : NULL;
+    return options ? cur_bytes(c, (documents + 7) / 8) : nullptr;
 }
 
 void rows_read_image(struct cur *c, const struct table_map *map, const uint8_t *in_image,
@@ -199,7 +199,7 @@ int rows_next(struct rows_event *rows, const struct table_map *map, struct cell 
         return rows_do_not_fit(em);
     }
     rows_read_image(c, map, rows->in_before, before);
-    const uint8_t *is_diff = rows->has_json_diffs ? read_diff_bits(c, map) : NULL;
+    const uint8_t *is_diff = rows->has_json_diffs ? read_diff_bits(c, map) : nullptr;
     rows_read_image(c, map, rows->in_after, after);
     for (size_t i = 0, at = 0; is_diff && i < map->n; i++) {
         if (map->columns[i].type == TYPE_JSON && bit_is_set(is_diff, at++) &&

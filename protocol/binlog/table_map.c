@@ -103,8 +103,8 @@ bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t 
 {
     struct event_header h;
     struct cur body, its_db, its_table;
-    return event_header_read(event, n, &h, NULL) == 0 && h.type == EVENT_TABLE_MAP &&
-           table_map_read_head(f, event, n, &body, &its_db, &its_table, NULL) == 0 &&
+    return event_header_read(event, n, &h, nullptr) == 0 && h.type == EVENT_TABLE_MAP &&
+           table_map_read_head(f, event, n, &body, &its_db, &its_table, nullptr) == 0 &&
            cur_ok(&body) && name_is(its_db, db) && name_is(its_table, table);
 }
 
@@ -244,7 +244,7 @@ static struct table_map_column *next_column(const struct table_map *map, unsigne
             return column;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void read_signs(const struct table_map *map, struct cur *c)

@@ -46,12 +46,12 @@ int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct
         return err_set(em, E_UNSUPPORTED, "the binlog is encrypted");
     }
     if (!cur_ok(&c) || memcmp(magic, EVENT_MAGIC, EVENT_MAGIC_SIZE) != 0 ||
-        event_peek(c.p, cur_left(&c), h, NULL) || h->size > cur_left(&c)) {
+        event_peek(c.p, cur_left(&c), h, nullptr) || h->size > cur_left(&c)) {
         return err_set(em, E_MALFORMED, "a file does not begin like a binlog");
     }
     struct event_header second;
     cur_skip(&c, h->size);
-    if (!event_peek(c.p, cur_left(&c), &second, NULL) && second.type == EVENT_START_ENCRYPTION) {
+    if (!event_peek(c.p, cur_left(&c), &second, nullptr) && second.type == EVENT_START_ENCRYPTION) {
         return err_set(em, E_UNSUPPORTED, "the binlog is encrypted");
     }
     return 0;
@@ -211,8 +211,9 @@ static int tail_take_content(struct tail *t, const struct event_format *f, const
 /* Returns the next event and moves the cursor past it. NULL: no complete event is left. */
 static const uint8_t *tail_next_event(struct cur *c, struct event_header *h)
 {
-    return event_peek(c->p, cur_left(c), h, NULL) || h->size > cur_left(c) ? NULL
-                                                                           : cur_bytes(c, h->size);
+    return event_peek(c->p, cur_left(c), h, nullptr) || h->size > cur_left(c)
+               ? nullptr
+               : cur_bytes(c, h->size);
 }
 
 static int tail_take_payload(struct tail *t, const uint8_t *event, size_t n, struct errmsg *em)
@@ -282,7 +283,7 @@ int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from,
     cur_skip(&c, from);
     while (!rv && (event = tail_next_event(&c, &h))) {
         uint64_t offset = (uint64_t)(event - file);
-        if (event_crc_check(&t->format, event, h.size, NULL)) {
+        if (event_crc_check(&t->format, event, h.size, nullptr)) {
             t->bad_checksum = true;
             t->torn_at = offset;
             t->tables_unknown = !tail_is_zeros(c);
@@ -362,7 +363,7 @@ int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t 
     *end = held;
     txn_init(&txn);
     for (const uint8_t *event;
-         (event = tail_next_event(&c, &h)) && !event_crc_check(&format, event, h.size, NULL);
+         (event = tail_next_event(&c, &h)) && !event_crc_check(&format, event, h.size, nullptr);
          events++) {
         int place = txn_feed(&txn, &format, event, h.size, em);
         if (place < 0) {
@@ -383,14 +384,14 @@ bool tail_may_have_statement(const uint8_t *file, size_t n, uint64_t from, const
     struct event_format format;
     struct event_header h;
     struct event_query q;
-    bool has_format = !tail_read_head(file, n, &h, NULL) &&
-                      !event_format_read(file + EVENT_MAGIC_SIZE, h.size, &format, NULL);
+    bool has_format = !tail_read_head(file, n, &h, nullptr) &&
+                      !event_format_read(file + EVENT_MAGIC_SIZE, h.size, &format, nullptr);
     cur_skip(&c, from > EVENT_MAGIC_SIZE ? from : EVENT_MAGIC_SIZE);
     struct cur rest = c;
     for (const uint8_t *event; has_format && (event = tail_next_event(&c, &h)) &&
-                               !event_crc_check(&format, event, h.size, NULL);
+                               !event_crc_check(&format, event, h.size, nullptr);
          rest = c) {
-        if (h.type == EVENT_QUERY && !event_query_read(&format, event, h.size, &q, NULL) &&
+        if (h.type == EVENT_QUERY && !event_query_read(&format, event, h.size, &q, nullptr) &&
             event_query_begins(&q, words)) {
             return true;
         }
@@ -405,7 +406,7 @@ void tail_print_gtids(const struct tail *t, struct buf *out)
         gtid_set_print(t->last, out);
         return;
     }
-    for (size_t at = 0; gtid_set_next(t->first, &at, &first, NULL) &&
+    for (size_t at = 0; gtid_set_next(t->first, &at, &first, nullptr) &&
                         gtid_set_last(t->last, first.domain, first.server, &last);) {
         buf_printf(out, "%s%" PRIu32 "-%" PRIu32 "-%" PRIu64 "..%" PRIu64, out->len ? "," : "",
                    first.domain, first.server, first.gno, last.gno);

@@ -110,7 +110,7 @@ static bool reads_back(struct scientific s, double number, bool is_float)
 {
     char text[40];
     snprintf(text, sizeof text, "%llue%d", s.digits, s.exponent);
-    return (is_float ? (double)strtof(text, NULL) : strtod(text, NULL)) == number;
+    return (is_float ? (double)strtof(text, nullptr) : strtod(text, nullptr)) == number;
 }
 
 /* `number` is above 0. */
@@ -125,7 +125,7 @@ static struct scientific find_shortest(double number, bool is_float)
         for (s.digits = 0; *p != 'e'; p++) {
             s.digits = *p >= '0' ? s.digits * 10 + (unsigned)(*p - '0') : s.digits;
         }
-        s.exponent = (int)strtol(p + 1, NULL, 10) - (n - 1);
+        s.exponent = (int)strtol(p + 1, nullptr, 10) - (n - 1);
         if (n == DBL_DECIMAL_DIG || reads_back(s, number, is_float)) {
             break;
         }
@@ -317,7 +317,7 @@ static bool put_string(struct buf *out, struct cur *c, const struct table_map_co
     size_t n;
     /* The first byte of a COMPRESSED value is 0 if the rest was not worth compressing. */
     if (column->is_compressed && cur_peek_u8(c) != 0) {
-        return deflated_unpack(cur_sub(c, cur_left(c)), out, NULL) == 0;
+        return deflated_unpack(cur_sub(c, cur_left(c)), out, nullptr) == 0;
     }
     cur_skip(c, column->is_compressed && cur_left(c));
     const uint8_t *bytes = cur_rest(c, &n);

@@ -53,5 +53,5 @@ const struct catalog_list *dialect_catalog_list(const struct dialect *d, size_t 
             return list;
         }
     }
-    return NULL;
+    return nullptr;
 }

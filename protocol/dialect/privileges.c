@@ -42,7 +42,7 @@ static const struct privilege *privilege_at(const struct dialect *d, const struc
             return p;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct privilege *dialect_privilege(const struct dialect *d, size_t n)

@@ -11,7 +11,7 @@ enum {
 const char *const BACKUP_STATE_NAMES[BACKUP_STATES] = {"free",    "running", "uploaded", "good",
                                                        "damaged", "failed",  "deleting"};
 const char *const BACKUP_KEEPING_NAMES[BACKUP_KEEPINGS] = {
-    NULL, "unfinished", "last_failure", "in_use", "newest", "archive_expire", "rehearsed"};
+    nullptr, "unfinished", "last_failure", "in_use", "newest", "archive_expire", "rehearsed"};
 
 enum backup_state backup_state_of(const struct backup_facts *b)
 {
@@ -83,7 +83,7 @@ void backup_note_foreign_test(struct base_backup *b, enum backup_test test, cons
 
 struct backup_summary backup_summarize(const struct backup_set *set)
 {
-    struct backup_summary s = {.oldest = NULL};
+    struct backup_summary s = {.oldest = nullptr};
     for (size_t i = 0; i < set->n; i++) {
         const struct base_backup *b = set->all[i].record;
         enum backup_state state = backup_state_of(&set->all[i]);
@@ -118,7 +118,7 @@ const struct base_backup *backup_last_failure(const struct backup_set *set, uint
             return set->all[i].record;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- making backups ---- */
@@ -127,7 +127,7 @@ const char *decide_backup_donor(struct server_status status, bool allows_source)
 {
     if (status.state == STATE_SOURCE) {
         return allows_source
-                   ? NULL
+                   ? nullptr
                    : "it is the source. Use a replica, or run holdfast setting set backup_from_source=on";
     }
     if (status.state != STATE_REPLICA) {
@@ -141,7 +141,7 @@ const char *decide_backup_donor(struct server_status status, bool allows_source)
     }
     return status.data == DATA_CRASHED
                ? "it has not been checked since it crashed; run holdfast check"
-               : NULL;
+               : nullptr;
 }
 
 static bool backup_is_recent(const struct backup_set *set, uint64_t time, uint64_t seconds)

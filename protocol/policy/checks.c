@@ -20,7 +20,7 @@ const struct check_row *check_find(const char *name)
             return &CHECK_ROWS[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool check_has(const struct check_row *c, unsigned dangers, enum check_effect least)

@@ -12,7 +12,7 @@ static bool grants_have_line(const struct result *grants, const char *verb, cons
 {
     size_t n = strlen(name);
     for (size_t i = 0; grants && i < grants->nrows; i++) {
-        const char *line = result_value(grants, i, 0, NULL);
+        const char *line = result_value(grants, i, 0, nullptr);
         const char *list = line && !strncmp(line, verb, strlen(verb)) ? line + strlen(verb) : "";
         const char *on = strstr(list, " ON ");
         if (!on || strncmp(on + strlen(" ON "), prefix, strlen(prefix)) != 0) {
@@ -51,7 +51,7 @@ static bool is_reading_privilege(const char *name, size_t n)
         "|RELOAD|FLUSH_TABLES|LOCK TABLES|REPLICATION SLAVE|REPLICATION CLIENT|BINLOG MONITOR"
         "|SLAVE MONITOR|REPLICA MONITOR|";
     LOCAL_STR(item) = mem_printf("|%.*s|", (int)n, name);
-    return strstr(READING, item) != NULL;
+    return strstr(READING, item) != nullptr;
 }
 
 /* Skips a list of columns, whose quoted names may contain any text. NULL: the list has no end. */
@@ -63,7 +63,7 @@ static const char *skip_columns(const char *at)
         }
         quote = *at == quote ? 0 : !quote && strchr("`\"", *at) ? *at : quote;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* `at` is after the word GRANT. Returns the first privilege that is not for reading, or NULL. */
@@ -86,17 +86,18 @@ static const char *find_writing_in_line(const char *at, size_t *n)
     }
     const char *option = strstr(at, " WITH GRANT OPTION");
     *n = strlen("GRANT OPTION");
-    return option ? option + strlen(" WITH ") : NULL;
+    return option ? option + strlen(" WITH ") : nullptr;
 }
 
 bool grants_find_writing(const struct result *grants, char *name, size_t size)
 {
     for (size_t i = 0; i < grants->nrows; i++) {
-        const char *line = result_value(grants, i, 0, NULL);
+        const char *line = result_value(grants, i, 0, nullptr);
         const char *list = line && !strncmp(line, "GRANT ", 6) ? line + 6 : "";
         size_t n;
         /* The grant of a role begins with a quote. An active role has lines of its own. */
-        const char *found = *list && !strchr("`'\"", *list) ? find_writing_in_line(list, &n) : NULL;
+        const char *found = *list && !strchr("`'\"", *list) ? find_writing_in_line(list, &n)
+                                                            : nullptr;
         if (found) {
             snprintf(name, size, "%.*s", (int)n, found);
             return true;

@@ -72,7 +72,7 @@ int policy_waive(struct policy *policy, const char *names, struct errmsg *em)
     LOCAL_STR(list) = mem_str(strcmp(names, "none") != 0 ? names : "");
     int rv = 0;
     for (char *rest = list, *name; (name = strsep(&rest, ", "));) {
-        const struct check_row *row = name[0] ? check_find(name) : NULL;
+        const struct check_row *row = name[0] ? check_find(name) : nullptr;
         if (row && check_may_be_waived(row->id, policy->mode)) {
             policy->waived.has[row->id] = true;
         } else if (row && check_may_be_waived(row->id, MODE_PROTECTED)) {

@@ -68,12 +68,12 @@ static const struct transition *transition_find(enum server_state state, enum se
             return &TRANSITIONS[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool server_event_is_legal(enum server_state state, enum server_event event)
 {
-    return transition_find(state, event) != NULL;
+    return transition_find(state, event) != nullptr;
 }
 
 static enum server_data data_after(const struct server_status *s, enum server_event event)

@@ -56,13 +56,13 @@ static bool is_empty(const char *v)
 
 static bool is_a_day_in_seconds(const char *v)
 {
-    double s = strtod(v, NULL);
+    double s = strtod(v, nullptr);
     return s == 0.0 || s >= DAY_S;
 }
 
 static bool is_a_day_in_days(const char *v)
 {
-    double days = strtod(v, NULL);
+    double days = strtod(v, nullptr);
     return days == 0.0 || days >= 1.0;
 }
 
@@ -124,15 +124,15 @@ static void judge_timeout(struct setting_checks *c, const struct setting_row *ro
     char least[24];
     (void)r;
     snprintf(least, sizeof least, "%" PRIu64, c->least_ms);
-    judge_value(c, row, strtoull(out->value, NULL, 10) >= c->least_ms, least, out);
+    judge_value(c, row, strtoull(out->value, nullptr, 10) >= c->least_ms, least, out);
 }
 
 static void judge_count(struct setting_checks *c, const struct setting_row *row,
                         const struct result *r, struct check_result *out)
 {
-    const char *v = result_value(r, 0, 0, NULL);
+    const char *v = result_value(r, 0, 0, nullptr);
     (void)row;
-    c->acks_wanted = v ? strtoull(v, NULL, 10) : 1;
+    c->acks_wanted = v ? strtoull(v, nullptr, 10) : 1;
     out->state = GRADE_OK; /* the check "other_clients" judges this count */
 }
 
@@ -244,7 +244,7 @@ static void judge_grants(struct setting_checks *c, const struct setting_row *row
                  grants_allow(r, "SUPER", "*.*");
     char account[256] = "";
     for (size_t i = 0; i < r->nrows && !account[0]; i++) {
-        const char *grant = result_value(r, i, 0, NULL);
+        const char *grant = result_value(r, i, 0, nullptr);
         account_after(grant ? grant : "", " TO ", account, sizeof account);
     }
     out->state = slave && client && admin ? GRADE_OK : state_if_wrong(row);
@@ -260,9 +260,9 @@ static void judge_grants(struct setting_checks *c, const struct setting_row *row
         size_t n = (size_t)snprintf(
             out->statement, sizeof out->statement, "%sGRANT ",
             strstr(account, OWN_REPLICATION_PREFIX) || !slave ? "SET sql_log_bin = 0; " : "");
-        const char *lacking[] = {slave ? NULL : "REPLICATION SLAVE",
-                                 client ? NULL : "REPLICATION CLIENT",
-                                 admin ? NULL : "REPLICATION MASTER ADMIN"};
+        const char *lacking[] = {slave ? nullptr : "REPLICATION SLAVE",
+                                 client ? nullptr : "REPLICATION CLIENT",
+                                 admin ? nullptr : "REPLICATION MASTER ADMIN"};
         for (size_t i = 0; i < 3; i++) {
             if (lacking[i]) {
                 n += (size_t)snprintf(out->statement + n, sizeof out->statement - n, "%s%s", comma,
@@ -278,7 +278,7 @@ unsigned long setting_checks_password_days(const char *create_user, unsigned lon
 {
     static const char interval[] = " PASSWORD EXPIRE INTERVAL ";
     const char *own = strstr(create_user, interval);
-    return own ? strtoul(own + strlen(interval), NULL, 10)
+    return own ? strtoul(own + strlen(interval), nullptr, 10)
            : strstr(create_user, " PASSWORD EXPIRE NEVER") ? 0
                                                            : by_default;
 }
@@ -301,7 +301,7 @@ static void judge_password_days(struct setting_checks *c, const struct setting_r
 static void judge_own_lifetime(struct setting_checks *c, const struct setting_row *row,
                                const struct result *r, struct check_result *out)
 {
-    const char *text = result_value(r, 0, 0, NULL);
+    const char *text = result_value(r, 0, 0, nullptr);
     unsigned long days = setting_checks_password_days(text ? text : "", ULONG_MAX);
     account_after(text ? text : "", "CREATE USER ", c->account, sizeof c->account);
     if (days == ULONG_MAX) {
@@ -317,7 +317,7 @@ static void judge_default_lifetime(struct setting_checks *c, const struct settin
                                    const struct result *r, struct check_result *out)
 {
     (void)r;
-    judge_password_days(c, row, strtoul(out->value, NULL, 10), out);
+    judge_password_days(c, row, strtoul(out->value, nullptr, 10), out);
 }
 
 /* ---- the table ---- */
@@ -354,7 +354,7 @@ static const struct setting_row setting_rows[] = {
      .semi_sync = true},
     {.id = CHECK_acks_wanted,
      .variable = {"rpl_semi_sync_source_wait_for_replica_count",
-                  "rpl_semi_sync_master_wait_for_slave_count", NULL},
+                  "rpl_semi_sync_master_wait_for_slave_count", nullptr},
      .judge = judge_count,
      .wanted = "1; with other semi-sync replicas, one more than their number",
      .optional = true,
@@ -370,11 +370,11 @@ static const struct setting_row setting_rows[] = {
      .wanted = "1",
      .relaxed = "2"},
     {.id = CHECK_binlog_error_action,
-     .variable = {"binlog_error_action", "binlog_error_action", NULL},
+     .variable = {"binlog_error_action", "binlog_error_action", nullptr},
      .wanted = "ABORT_SERVER",
      .optional = true},
     {.id = CHECK_gtid_mode,
-     .variable = {"gtid_mode", "gtid_mode", NULL},
+     .variable = {"gtid_mode", "gtid_mode", nullptr},
      .judge = judge_gtid_mode,
      .wanted = "ON",
      .optional = true},
@@ -387,7 +387,7 @@ static const struct setting_row setting_rows[] = {
      .wanted = "FULL",
      .optional = true},
     {.id = CHECK_binlog_row_value_options,
-     .variable = {"binlog_row_value_options", "binlog_row_value_options", NULL},
+     .variable = {"binlog_row_value_options", "binlog_row_value_options", nullptr},
      .right = is_empty,
      .wanted = "empty",
      .set = "''",
@@ -403,7 +403,7 @@ static const struct setting_row setting_rows[] = {
      .wanted = "ON",
      .optional = true},
     {.id = CHECK_persisted_globals_load,
-     .variable = {"persisted_globals_load", "persisted_globals_load", NULL},
+     .variable = {"persisted_globals_load", "persisted_globals_load", nullptr},
      .judge = judge_persisted,
      .wanted = "ON",
      .optional = true},
@@ -436,7 +436,7 @@ static const struct setting_row setting_rows[] = {
      .optional = true,
      .instead = true},
     {.id = CHECK_filters,
-     .query = {"SHOW BINARY LOG STATUS", NULL, NULL},
+     .query = {"SHOW BINARY LOG STATUS", nullptr, nullptr},
      .judge = judge_filters,
      .wanted = "none",
      .optional = true},
@@ -491,7 +491,7 @@ const char *setting_checks_query(struct setting_checks *c)
         }
     }
     if (c->at == N_CHECKS) {
-        return NULL;
+        return nullptr;
     }
     const char *text = check_query_text(c, &setting_rows[c->at]);
     bool variable = !setting_rows[c->at].query[c->names];
@@ -559,7 +559,7 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
                  : status ? r->message
                           : "empty answer");
     } else {
-        const char *value = result_value(r, 0, 0, NULL);
+        const char *value = result_value(r, 0, 0, nullptr);
         snprintf(out->value, sizeof out->value, "%s", value ? value : "NULL");
         (row->judge ? row->judge : judge_variable)(c, row, r, out);
     }
@@ -590,7 +590,7 @@ bool setting_checks_timeout(const struct setting_checks *c, uint64_t *seconds)
 {
     for (size_t i = 0; i < c->n; i++) {
         if (c->results[i].id == CHECK_timeout && c->results[i].state != GRADE_UNKNOWN) {
-            *seconds = strtoull(c->results[i].value, NULL, 10) / 1000;
+            *seconds = strtoull(c->results[i].value, nullptr, 10) / 1000;
             return true;
         }
     }
@@ -617,9 +617,9 @@ size_t setting_checks_count(const struct setting_checks *c, enum check_grade sta
 static uint64_t counter_value(const struct result *r, const char *wanted)
 {
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        const char *name = result_value(r, i, 0, nullptr), *value = result_value(r, i, 1, nullptr);
         if (name && value && !strcasecmp(name, wanted)) {
-            return strtoull(value, NULL, 10);
+            return strtoull(value, nullptr, 10);
         }
     }
     return 0;
@@ -643,7 +643,7 @@ void counters_read(struct source_counters *counters, const struct result *r)
     *counters = (struct source_counters){};
     counters_read_redo(counters, r);
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *name = result_value(r, i, 0, NULL), *value = result_value(r, i, 1, NULL);
+        const char *name = result_value(r, i, 0, nullptr), *value = result_value(r, i, 1, nullptr);
         if (!name || !value ||
             (strncasecmp(name, "Rpl_semi_sync_source_", 21) &&
              strncasecmp(name, "Rpl_semi_sync_master_", 21))) {
@@ -655,13 +655,13 @@ void counters_read(struct source_counters *counters, const struct result *r)
             counters->known = true;
             counters->on = is_on(value);
         } else if (!strcasecmp(name, "clients")) {
-            counters->clients = strtoull(value, NULL, 10);
+            counters->clients = strtoull(value, nullptr, 10);
         } else if (!strcasecmp(name, "wait_sessions")) {
-            counters->waiting = strtoull(value, NULL, 10);
+            counters->waiting = strtoull(value, nullptr, 10);
         } else if (!strcasecmp(name, "yes_tx")) {
-            counters->yes_tx = strtoull(value, NULL, 10);
+            counters->yes_tx = strtoull(value, nullptr, 10);
         } else if (!strcasecmp(name, "no_tx")) {
-            counters->no_tx = strtoull(value, NULL, 10);
+            counters->no_tx = strtoull(value, nullptr, 10);
         }
     }
 }

@@ -56,7 +56,7 @@ static struct decision find_volume_fault(const struct observation *o)
     uint64_t quiet_ms = health >= VOLUME_FULL ? o->client_quiet_ms : o->quiet_ms;
     if (quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS &&
         (health != VOLUME_SLOW || o->is_steady)) {
-        return found(CAUSE_NONE, NULL);
+        return found(CAUSE_NONE, nullptr);
     }
     if (health == VOLUME_SLOW || health == VOLUME_FULL) {
         struct decision d = found(CAUSE_VOLUME,
@@ -68,7 +68,7 @@ static struct decision find_volume_fault(const struct observation *o)
     }
     bool fails = health > VOLUME_FULL || (o->cannot_write && o->probe_ms < PROMPT_MS) ||
                  (o->redo_hangs && !guard_measures(o) && !o->large_commit_may_last);
-    return found(fails ? CAUSE_VOLUME : CAUSE_NONE, NULL);
+    return found(fails ? CAUSE_VOLUME : CAUSE_NONE, nullptr);
 }
 
 static struct decision find_stall(const struct observation *o)
@@ -85,27 +85,29 @@ static struct decision find_stall(const struct observation *o)
     bool binlog_grows = guard_measures(o) && o->guard.binlog_quiet_ms < CONFIRMED_MS;
     bool path_fails = o->commits_wait || o->link == LINK_BROKEN;
     if (is_overloaded) {
-        return found(CAUSE_NONE, NULL);
+        return found(CAUSE_NONE, nullptr);
     }
     if (o->statements_hang) {
         return found(CAUSE_HUNG, "the source answers no statement");
     }
     if (o->link == LINK_OPENING) { /* on a slow source, that can take many seconds */
-        return keep_last_cause(o,
-                               o->commits_wait ? "the leader is connecting to the source" : NULL);
+        return keep_last_cause(o, o->commits_wait ? "the leader is connecting to the source"
+                                                  : nullptr);
     }
     if (path_fails) {
         /* The storage engine's work on a large transaction keeps no commit from the cluster. */
         bool is_working = binlog_grows || (o->large_commit_may_last && !o->commits_wait);
-        return is_working && o->commit_blocks_dump ? found_large_commit() : found(CAUSE_PATH, NULL);
+        return is_working && o->commit_blocks_dump ? found_large_commit()
+                                                   : found(CAUSE_PATH, nullptr);
     }
     if (o->probe_hangs && guard_measures(o)) {
         return o->large_commit_may_last ? found_large_commit()
-               : binlog_grows           ? found(CAUSE_NONE, NULL)
+               : binlog_grows           ? found(CAUSE_NONE, nullptr)
                                         : found(CAUSE_HUNG, "commits hang inside the source");
     }
     /* A refused login is no cause in itself, because it may pass before any client notices. */
-    const char *reason = o->link == LINK_DENIED ? "the leader cannot log in to the source" : NULL;
+    const char *reason = o->link == LINK_DENIED ? "the leader cannot log in to the source"
+                                                : nullptr;
     return o->lacks_facts || o->probe_hangs ? keep_last_cause(o, reason)
                                             : found(CAUSE_NONE, reason);
 }
@@ -119,10 +121,10 @@ static struct decision find_cause(const struct observation *o)
         return found(CAUSE_NONE, "the source is starting");
     }
     if (o->is_gone) {
-        return found(o->has_ended ? CAUSE_ENDED : CAUSE_SILENT, NULL);
+        return found(o->has_ended ? CAUSE_ENDED : CAUSE_SILENT, nullptr);
     }
     if (!o->expects_commits) {
-        return found(CAUSE_NONE, NULL);
+        return found(CAUSE_NONE, nullptr);
     }
     if (!o->can_store) {
         return found(CAUSE_NONE, "the cluster cannot store the binlog");
@@ -130,7 +132,7 @@ static struct decision find_cause(const struct observation *o)
     if (o->link == LINK_BUSY && !o->has_new_commit) {
         return found_large_commit();
     }
-    return o->answers ? find_stall(o) : found(CAUSE_SILENT, NULL);
+    return o->answers ? find_stall(o) : found(CAUSE_SILENT, nullptr);
 }
 
 /* ---- the remedy ---- */
@@ -160,7 +162,7 @@ static const char *find_stall_obstacle(const struct observation *o, const struct
     if (d->awaits_guards) {
         return "no guard reaches the cluster, so the fault is not that of the source";
     }
-    return NULL;
+    return nullptr;
 }
 
 static void choose_failover(const struct observation *o, struct decision *d)

@@ -105,7 +105,7 @@ static void set_server_version(struct client_auth *a, const char *text, size_t n
 {
     static const char prefix[] = "5.5.5-"; /* MariaDB 10 adds this prefix for old replicas */
     struct client_auth_result *r = &a->result;
-    r->is_mariadb = !(caps & CAP_LONG_PASSWORD) || memmem(text, n, "MariaDB", 7) != NULL;
+    r->is_mariadb = !(caps & CAP_LONG_PASSWORD) || memmem(text, n, "MariaDB", 7) != nullptr;
     size_t skip = sizeof(prefix) - 1;
     if (r->is_mariadb && n > skip && memcmp(text, prefix, skip) == 0) {
         text += skip;

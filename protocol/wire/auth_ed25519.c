@@ -46,7 +46,7 @@ struct curve {
 static BIGNUM *curve_number(struct curve *c)
 {
     BIGNUM *n = BN_CTX_get(c->ctx);
-    c->bad |= n == NULL;
+    c->bad |= n == nullptr;
     return n;
 }
 
@@ -65,7 +65,7 @@ static void times_base(struct curve *c, const uint8_t scalar[BYTES], uint8_t out
     BIGNUM *n = curve_number(c), *u = curve_number(c), *x = curve_number(c), *y = curve_number(c);
     EC_POINT *point = EC_POINT_new(c->group);
     c->bad |= c->bad || !point || !BN_lebin2bn(scalar, BYTES, n) ||
-              !EC_POINT_mul(c->group, point, n, NULL, NULL, c->ctx) ||
+              !EC_POINT_mul(c->group, point, n, nullptr, nullptr, c->ctx) ||
               !EC_POINT_get_affine_coordinates(c->group, point, u, y, c->ctx) ||
               !BN_mod_sub_quick(u, u, c->shift, c->p) || !BN_mod_inverse(y, y, c->p, c->ctx) ||
               !BN_mod_mul(x, u, y, c->p, c->ctx) || !BN_mod_mul(x, x, c->root, c->p, c->ctx) ||
@@ -85,9 +85,9 @@ static BIGNUM *hash_number(struct curve *c, const void *a, size_t na, const void
     uint8_t digest[DIGEST];
     EVP_MD_CTX *md = EVP_MD_CTX_new();
     BIGNUM *n = curve_number(c);
-    c->bad |= c->bad || !md || EVP_DigestInit_ex(md, EVP_sha512(), NULL) != 1 ||
+    c->bad |= c->bad || !md || EVP_DigestInit_ex(md, EVP_sha512(), nullptr) != 1 ||
               EVP_DigestUpdate(md, a, na) != 1 || EVP_DigestUpdate(md, b, nb) != 1 ||
-              EVP_DigestUpdate(md, m, nm) != 1 || EVP_DigestFinal_ex(md, digest, NULL) != 1 ||
+              EVP_DigestUpdate(md, m, nm) != 1 || EVP_DigestFinal_ex(md, digest, nullptr) != 1 ||
               !BN_lebin2bn(digest, DIGEST, n) || BN_nnmod(n, n, c->order, c->ctx) != 1;
     EVP_MD_CTX_free(md);
     OPENSSL_cleanse(digest, sizeof(digest));
@@ -102,10 +102,10 @@ static void curve_open(struct curve *c)
     c->root = curve_constant(c, ROOT);
     BIGNUM *a = curve_constant(c, CURVE_A), *b = curve_constant(c, CURVE_B),
            *x = curve_constant(c, BASE_X), *y = curve_constant(c, BASE_Y);
-    c->group = c->bad ? NULL : EC_GROUP_new_curve_GFp(c->p, a, b, c->ctx);
-    EC_POINT *base = c->group ? EC_POINT_new(c->group) : NULL;
+    c->group = c->bad ? nullptr : EC_GROUP_new_curve_GFp(c->p, a, b, c->ctx);
+    EC_POINT *base = c->group ? EC_POINT_new(c->group) : nullptr;
     c->bad = !base || !EC_POINT_set_affine_coordinates(c->group, base, x, y, c->ctx) ||
-             !EC_GROUP_set_generator(c->group, base, c->order, NULL);
+             !EC_GROUP_set_generator(c->group, base, c->order, nullptr);
     EC_POINT_free(base);
 }
 
@@ -120,13 +120,13 @@ static int sign_with_key(const char *password, size_t n, const uint8_t nonce[ED2
     }
     BN_CTX_start(c.ctx);
     curve_open(&c);
-    c.bad |= EVP_Digest(password, n, secret, NULL, EVP_sha512(), NULL) != 1;
+    c.bad |= EVP_Digest(password, n, secret, nullptr, EVP_sha512(), nullptr) != 1;
     if (!c.bad) {
         /* The first half of the hash becomes the scalar, the second half is the prefix. */
         secret[0] &= 0xf8;
         secret[BYTES - 1] = (uint8_t)((secret[BYTES - 1] & 0x3f) | 0x40);
         times_base(&c, secret, key);
-        BIGNUM *r = hash_number(&c, secret + BYTES, BYTES, nonce, ED25519_NONCE, NULL, 0);
+        BIGNUM *r = hash_number(&c, secret + BYTES, BYTES, nonce, ED25519_NONCE, nullptr, 0);
         c.bad |= c.bad || BN_bn2lebinpad(r, scalar, BYTES) != BYTES;
         times_base(&c, scalar, out);
         BIGNUM *k = hash_number(&c, out, BYTES, key, BYTES, nonce, ED25519_NONCE),

@@ -55,7 +55,7 @@ static const struct scheme *scheme_of(enum auth_plugin plugin)
 
 static void scheme_hash(const struct scheme *s, const void *data, size_t n, uint8_t *out)
 {
-    CHECK(EVP_Digest(data, n, out, NULL, s->hash(), NULL) == 1);
+    CHECK(EVP_Digest(data, n, out, nullptr, s->hash(), nullptr) == 1);
 }
 
 /* XORs a scramble with the hash of the salt and `kept`, the password hash that the server stores.
@@ -264,7 +264,8 @@ static void crypt_put(EVP_MD_CTX *h, const void *data, size_t n)
 /* Writes the digest of all that was put since the last call, and begins the next digest. */
 static void crypt_end(EVP_MD_CTX *h, uint8_t out[SHA2_SIZE])
 {
-    CHECK(EVP_DigestFinal_ex(h, out, NULL) == 1 && EVP_DigestInit_ex(h, EVP_sha256(), NULL) == 1);
+    CHECK(EVP_DigestFinal_ex(h, out, nullptr) == 1 &&
+          EVP_DigestInit_ex(h, EVP_sha256(), nullptr) == 1);
 }
 
 static void fill_repeated(uint8_t *to, size_t n, const uint8_t digest[SHA2_SIZE])
@@ -342,7 +343,7 @@ void sha256_crypt(const char *password, size_t n, const uint8_t *salt, size_t ns
     uint8_t s[SHA2_STORED_SALT];
     EVP_MD_CTX *h = EVP_MD_CTX_new();
     CHECK(n <= sizeof(p) && nsalt <= sizeof(s));
-    CHECK(h && EVP_DigestInit_ex(h, EVP_sha256(), NULL) == 1);
+    CHECK(h && EVP_DigestInit_ex(h, EVP_sha256(), nullptr) == 1);
     crypt_first_digest(h, password, n, salt, nsalt, digest);
     for (size_t i = 0; i < n; i++) {
         crypt_put(h, password, n);

@@ -34,9 +34,10 @@ int auth_rsa_make(struct buf *pem, struct errmsg *em)
 {
     ERR_clear_error();
     EVP_PKEY *key = EVP_RSA_gen(AUTH_RSA_BITS);
-    BIO *bio = key ? BIO_new(BIO_s_secmem()) : NULL;
+    BIO *bio = key ? BIO_new(BIO_s_secmem()) : nullptr;
     bool ok = bio_drain(
-        bio, bio && PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1, pem);
+        bio, bio && PEM_write_bio_PrivateKey(bio, key, nullptr, nullptr, 0, nullptr, nullptr) == 1,
+        pem);
     EVP_PKEY_free(key);
     ERR_clear_error();
     return ok ? 0 : err_set(em, E_TLS, "cannot generate an RSA key");
@@ -47,24 +48,25 @@ static char *public_text(EVP_PKEY *key)
     LOCAL_BUF(b, PEM_TEXT_MAX);
     BIO *bio = BIO_new(BIO_s_mem());
     return bio_drain(bio, bio && PEM_write_bio_PUBKEY(bio, key) == 1, &b) ? mem_str(buf_cstr(&b))
-                                                                          : NULL;
+                                                                          : nullptr;
 }
 
 struct auth_rsa *auth_rsa_new(const char *pem, struct errmsg *em)
 {
     size_t n = strlen(pem);
     ERR_clear_error();
-    BIO *bio = n && n < INT_MAX ? BIO_new_mem_buf(pem, (int)n) : NULL;
-    EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, NULL, bio_no_passphrase, NULL) : NULL;
+    BIO *bio = n && n < INT_MAX ? BIO_new_mem_buf(pem, (int)n) : nullptr;
+    EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, nullptr, bio_no_passphrase, nullptr)
+                        : nullptr;
     bool fits = key && EVP_PKEY_base_id(key) == EVP_PKEY_RSA &&
                 EVP_PKEY_bits(key) >= AUTH_RSA_BITS && EVP_PKEY_bits(key) <= BITS_MAX;
-    char *text = fits ? public_text(key) : NULL;
+    char *text = fits ? public_text(key) : nullptr;
     BIO_free(bio);
     ERR_clear_error();
     if (!text) {
         EVP_PKEY_free(key);
         err_set(em, E_MALFORMED, "not a private RSA key of %d to %d bits", AUTH_RSA_BITS, BITS_MAX);
-        return NULL;
+        return nullptr;
     }
     return MEM_NEW(struct auth_rsa, .key = key, .public_pem = text, .refs = 1);
 }
@@ -95,7 +97,7 @@ int auth_rsa_decrypt(const struct auth_rsa *rsa, const uint8_t *data, size_t n,
                      const uint8_t salt[AUTH_SALT], char out[AUTH_RSA_OUT_MAX], size_t *nout)
 {
     ERR_clear_error();
-    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(rsa->key, NULL);
+    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(rsa->key, nullptr);
     size_t got = AUTH_RSA_OUT_MAX;
     bool ok = ctx && n == (size_t)EVP_PKEY_size(rsa->key) && EVP_PKEY_decrypt_init(ctx) == 1 &&
               EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING) == 1 &&
@@ -114,8 +116,8 @@ int auth_rsa_decrypt(const struct auth_rsa *rsa, const uint8_t *data, size_t n,
 
 static EVP_PKEY *read_public_key(const void *pem, size_t n)
 {
-    BIO *bio = n && n < PEM_TEXT_MAX ? BIO_new_mem_buf(pem, (int)n) : NULL;
-    EVP_PKEY *key = bio ? PEM_read_bio_PUBKEY(bio, NULL, bio_no_passphrase, NULL) : NULL;
+    BIO *bio = n && n < PEM_TEXT_MAX ? BIO_new_mem_buf(pem, (int)n) : nullptr;
+    EVP_PKEY *key = bio ? PEM_read_bio_PUBKEY(bio, nullptr, bio_no_passphrase, nullptr) : nullptr;
     BIO_free(bio);
     return key;
 }
@@ -128,8 +130,9 @@ int sha2_rsa_encrypt(const char *password, size_t npassword, const uint8_t salt[
     }
     ERR_clear_error();
     EVP_PKEY *key = read_public_key(pem, npem);
-    EVP_PKEY_CTX *ctx = key && EVP_PKEY_base_id(key) == EVP_PKEY_RSA ? EVP_PKEY_CTX_new(key, NULL)
-                                                                     : NULL;
+    EVP_PKEY_CTX *ctx = key && EVP_PKEY_base_id(key) == EVP_PKEY_RSA
+                            ? EVP_PKEY_CTX_new(key, nullptr)
+                            : nullptr;
     uint8_t secret[RSA_SECRET_MAX];
     if (npassword) {
         memcpy(secret, password, npassword);

@@ -121,13 +121,13 @@ static int refuse_login(struct server_auth *a, struct wire *w, bool with_passwor
     char text[512];
     snprintf(text, sizeof(text), "Access denied for user '%s'@'%s' (using password: %s)",
              a->result.user, a->opts.peer_host, with_password ? "YES" : "NO");
-    put_err_text(w, ER_ACCESS_DENIED, NULL, text);
+    put_err_text(w, ER_ACCESS_DENIED, nullptr, text);
     return err_set(em, E_DENIED, "%s", text);
 }
 
 static int bad_handshake(struct wire *w, int code, struct errmsg *em, const char *why)
 {
-    put_err_text(w, ER_HANDSHAKE, NULL, "Bad handshake");
+    put_err_text(w, ER_HANDSHAKE, nullptr, "Bad handshake");
     return err_set(em, code, "bad handshake: %s", why);
 }
 
@@ -137,7 +137,7 @@ static int accept_login(struct server_auth *a, struct wire *w, bool scrambled, s
     if (a->opts.require_tls && !a->result.tls && !a->opts.is_local) {
         static const char text[] = "Connections using insecure transport are prohibited while "
                                    "--require_secure_transport=ON.";
-        put_err_text(w, ER_SECURE_TRANSPORT, NULL, text);
+        put_err_text(w, ER_SECURE_TRANSPORT, nullptr, text);
         return err_set(em, E_DENIED, "%s", text);
     }
     if (scrambled && a->result.plugin == AUTH_SHA2) {
@@ -443,7 +443,7 @@ int server_auth_change_user(struct server_auth *a, struct wire *w, const struct 
     size_t nuser, ndb = 0, nplugin = 0;
     const char *user = cur_str_nul(&c, &nuser);
     cur_skip(&c, cur_u8(&c));
-    const char *db = cur_left(&c) ? last_text(&c, &ndb) : NULL;
+    const char *db = cur_left(&c) ? last_text(&c, &ndb) : nullptr;
     a->state = FAILED;
     a->result.caps = caps;
     a->result.tls = tls;
@@ -453,7 +453,7 @@ int server_auth_change_user(struct server_auth *a, struct wire *w, const struct 
     if (cur_left(&c) >= 2) {
         a->result.charset = (uint8_t)cur_u16(&c);
     }
-    const char *name = cur_left(&c) ? last_text(&c, &nplugin) : NULL;
+    const char *name = cur_left(&c) ? last_text(&c, &nplugin) : nullptr;
     enum auth_plugin plugin = name ? auth_plugin_of(name, nplugin) : AUTH_OTHER;
     text_copy(a->result.user, sizeof(a->result.user), user, nuser, false);
     a->user_cut = nuser >= sizeof(a->result.user);

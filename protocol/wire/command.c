@@ -38,7 +38,7 @@ static void skip_attributes(struct cur *c, uint64_t count)
     if (count > cur_left(c) / SMALLEST || cur_u8(&typed) != 1) {
         cur_fail(c);
     } else {
-        statement_read_values(c, CAP_QUERY_ATTRIBUTES, NULL, 0, count);
+        statement_read_values(c, CAP_QUERY_ATTRIBUTES, nullptr, 0, count);
     }
 }
 
@@ -251,7 +251,7 @@ int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s,
     enum { END_MAX = 64 }; /* max bytes of an EOF packet, or of the OK packet that replaces it */
     /* Clearing the whole message would take as long as all else that is done with a small event. */
     s->kind = STREAM_EVENT;
-    s->event = NULL;
+    s->event = nullptr;
     s->n = s->code = 0;
     s->wants_ack = false;
     s->sqlstate[0] = s->message[0] = 0;

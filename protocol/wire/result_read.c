@@ -171,7 +171,7 @@ static bool is_eof(const struct packet *p)
 static struct result_cell *cell_at(const struct result *r, size_t i)
 {
     size_t count = r->index.len / sizeof(struct result_cell);
-    return i < count ? (struct result_cell *)(void *)r->index.data + i : NULL;
+    return i < count ? (struct result_cell *)(void *)r->index.data + i : nullptr;
 }
 
 void result_drop_rows(struct result *r)
@@ -209,7 +209,7 @@ static int result_on_column(struct result *r, uint32_t caps, const struct packet
                             struct errmsg *em)
 {
     struct cur c = cur_of(p->data, p->len);
-    const uint8_t *name = NULL;
+    const uint8_t *name = nullptr;
     size_t nname = 0;
     for (int field = 0; field < 6; field++) {
         /* catalog, schema, table, original table, name, original name */
@@ -247,7 +247,7 @@ static int result_on_row(struct result *r, uint32_t caps, const struct packet *p
     for (size_t i = 0; i < r->ncols && cur_ok(&c); i++) {
         if (cur_peek_u8(&c) == 0xfb) {
             cur_skip(&c, 1);
-            result_add_cell(r, NULL, 0, 0, true);
+            result_add_cell(r, nullptr, 0, 0, true);
         } else {
             size_t n;
             const uint8_t *value = cur_lenenc_bytes(&c, &n);
@@ -307,13 +307,13 @@ int result_packet(struct result *r, uint32_t caps, const struct packet *p, struc
 
 const char *result_column_name(const struct result *r, size_t col)
 {
-    const struct result_cell *cell = col < r->seen_cols ? cell_at(r, col) : NULL;
-    return cell ? (const char *)r->text.data + cell->at : NULL;
+    const struct result_cell *cell = col < r->seen_cols ? cell_at(r, col) : nullptr;
+    return cell ? (const char *)r->text.data + cell->at : nullptr;
 }
 
 uint8_t result_column_type(const struct result *r, size_t col)
 {
-    const struct result_cell *cell = col < r->seen_cols ? cell_at(r, col) : NULL;
+    const struct result_cell *cell = col < r->seen_cols ? cell_at(r, col) : nullptr;
     return cell ? cell->type : 0;
 }
 
@@ -334,11 +334,11 @@ const char *result_value(const struct result *r, size_t row, size_t col, size_t 
         *n = 0;
     }
     if (row >= r->nrows || col >= r->ncols) {
-        return NULL;
+        return nullptr;
     }
     const struct result_cell *cell = cell_at(r, r->ncols * (row + 1) + col);
     if (!cell || cell->null) {
-        return NULL;
+        return nullptr;
     }
     if (n) {
         *n = cell->n;
@@ -349,5 +349,5 @@ const char *result_value(const struct result *r, size_t row, size_t col, size_t 
 const char *result_get(const struct result *r, size_t row, const char *column)
 {
     int col = result_column(r, column);
-    return col < 0 ? NULL : result_value(r, row, (size_t)col, NULL);
+    return col < 0 ? nullptr : result_value(r, row, (size_t)col, nullptr);
 }

@@ -14,8 +14,8 @@ void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY])
     static const unsigned char purpose[] = "holdfast passwords at rest", naming[] = "id";
     uint8_t name[SEAL_KEY];
     *key = (struct seal_key){};
-    CHECK(HMAC(EVP_sha256(), secret, SEAL_KEY, purpose, sizeof purpose, key->bytes, NULL));
-    CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, NULL));
+    CHECK(HMAC(EVP_sha256(), secret, SEAL_KEY, purpose, sizeof purpose, key->bytes, nullptr));
+    CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, naming, sizeof naming, name, nullptr));
     struct cur c = cur_of(name, sizeof name);
     key->id = cur_u32(&c) | 1; /* never 0, because the id 0 means "no key" */
 }
@@ -31,7 +31,7 @@ void seal_derive_word(const struct seal_key *key, const char *purpose, char word
 {
     uint8_t digest[SEAL_KEY];
     CHECK(HMAC(EVP_sha256(), key->bytes, SEAL_KEY, (const uint8_t *)purpose, strlen(purpose),
-               digest, NULL));
+               digest, nullptr));
     for (size_t i = 0; i < SEAL_WORD_SIZE / 2; i++) {
         snprintf(word + 2 * i, 3, "%02x", digest[i]);
     }
@@ -45,7 +45,7 @@ void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t non
     seal->key = key->id;
     memcpy(seal->nonce, nonce, SEAL_NONCE);
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
-    CHECK(ctx && EVP_EncryptInit_ex(ctx, EVP_aes_256_gcm(), NULL, key->bytes, nonce) == 1 &&
+    CHECK(ctx && EVP_EncryptInit_ex(ctx, EVP_aes_256_gcm(), nullptr, key->bytes, nonce) == 1 &&
           EVP_EncryptUpdate(ctx, text, &len, text, (int)n) == 1 &&
           EVP_EncryptFinal_ex(ctx, text, &len) == 1 &&
           EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_GCM_GET_TAG, SEAL_TAG, seal->tag) == 1);
@@ -60,7 +60,7 @@ bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t
     }
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
     CHECK(ctx &&
-          EVP_DecryptInit_ex(ctx, EVP_aes_256_gcm(), NULL,
+          EVP_DecryptInit_ex(ctx, EVP_aes_256_gcm(), nullptr,
                              seal->key == key->id ? key->bytes : key->other_bytes,
                              seal->nonce) == 1 &&
           EVP_DecryptUpdate(ctx, text, &len, text, (int)n) == 1 &&

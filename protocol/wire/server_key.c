@@ -22,7 +22,7 @@ bool server_key_set(struct server_key *key, const char *fingerprint)
 {
     char *field = !strncmp(fingerprint, "tls:", PREFIX)   ? key->tls
                   : !strncmp(fingerprint, "rsa:", PREFIX) ? key->rsa
-                                                          : NULL;
+                                                          : nullptr;
     bool has_digest = field && strspn(fingerprint + PREFIX, "0123456789abcdef") == DIGITS &&
                       !fingerprint[PREFIX + DIGITS];
     if (!field || (!has_digest && strcmp(fingerprint, FINGERPRINT_NO_TLS) != 0)) {
@@ -41,7 +41,7 @@ const char *server_key_changed(const struct server_key *pin, const struct server
 {
     return fingerprints_conflict(pin->tls, seen->tls)   ? seen->tls
            : fingerprints_conflict(pin->rsa, seen->rsa) ? seen->rsa
-                                                        : NULL;
+                                                        : nullptr;
 }
 
 bool server_key_pin(struct server_key *pin, const struct server_key *seen)

@@ -91,7 +91,7 @@ int tls_mode_parse(const char *text, enum tls_mode *mode)
 static int tls_fail(struct errmsg *em, int code, const char *what)
 {
     unsigned long e = ERR_get_error();
-    const char *reason = e ? ERR_reason_error_string(e) : NULL;
+    const char *reason = e ? ERR_reason_error_string(e) : nullptr;
     ERR_clear_error();
     return reason ? err_set(em, code, "%s: %s", what, reason) : err_set(em, code, "%s", what);
 }
@@ -165,7 +165,7 @@ static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
     X509 *cert = bio_next_cert(bio);
     bool ok = cert && SSL_CTX_use_certificate(ssl, cert) == 1;
     X509_free(cert);
-    while (ok && (cert = bio_next_cert(bio)) != NULL) {
+    while (ok && (cert = bio_next_cert(bio)) != nullptr) {
         ok = SSL_CTX_add1_chain_cert(ssl, cert) == 1;
         X509_free(cert);
     }
@@ -179,7 +179,8 @@ static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 {
     BIO *bio = bio_of_text(pem);
-    EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, NULL, bio_no_passphrase, NULL) : NULL;
+    EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, nullptr, bio_no_passphrase, nullptr)
+                        : nullptr;
     bool ok = key && SSL_CTX_use_PrivateKey(ssl, key) == 1 && SSL_CTX_check_private_key(ssl) == 1;
     EVP_PKEY_free(key);
     BIO_free(bio);
@@ -193,7 +194,7 @@ static int use_ca(SSL_CTX *ssl, const char *pem, bool show, struct errmsg *em)
     size_t count = 0;
     X509 *cert;
     bool ok = true;
-    while (ok && (cert = bio_next_cert(bio)) != NULL) {
+    while (ok && (cert = bio_next_cert(bio)) != nullptr) {
         ok = X509_STORE_add_cert(store, cert) == 1 &&
              (!show || SSL_CTX_add_client_CA(ssl, cert) == 1);
         X509_free(cert);
@@ -214,7 +215,7 @@ static int use_ca(SSL_CTX *ssl, const char *pem, bool show, struct errmsg *em)
 static int tls_on_verify(int ok, X509_STORE_CTX *store)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    struct tls *tls = ssl ? SSL_get_app_data(ssl) : NULL;
+    struct tls *tls = ssl ? SSL_get_app_data(ssl) : nullptr;
     if (!ok && tls && !tls->refused[0]) {
         tls_explain(store, tls->name, tls->refused, sizeof(tls->refused));
     }
@@ -300,7 +301,7 @@ static unsigned psk_of_server(SSL *ssl, const char *identity, unsigned char *psk
  * have signed it. */
 struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em)
 {
-    static const struct tls_files none = {NULL, NULL, NULL};
+    static const struct tls_files none = {nullptr, nullptr, nullptr};
     ERR_clear_error();
     SSL_CTX *ssl = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
     if (!ssl || tls_setup_ctx(ssl, &none, server, em) ||
@@ -308,9 +309,9 @@ struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struc
         SSL_CTX_set_ciphersuites(ssl, "TLS_AES_128_GCM_SHA256") != 1) {
         SSL_CTX_free(ssl);
         tls_fail(em, E_TLS, "cannot set up TLS with a shared secret");
-        return NULL;
+        return nullptr;
     }
-    SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     if (server) {
         SSL_CTX_set_psk_server_callback(ssl, psk_of_server);
     } else {
@@ -357,7 +358,7 @@ void tls_accept_guests(struct tls *tls, tls_find_guest *find, void *arg)
 
 const char *tls_guest(const struct tls *tls)
 {
-    return tls->guest[0] ? tls->guest : NULL;
+    return tls->guest[0] ? tls->guest : nullptr;
 }
 
 void tls_ctx_require_peer(struct tls_ctx *ctx, const char *name)
@@ -374,7 +375,7 @@ static SSL_CTX *ssl_from_files(const struct tls_files *files, bool server, struc
         tls_fail(em, E_TLS, "cannot set up TLS");
     } else if (tls_setup_ctx(ssl, files, server, em)) {
         SSL_CTX_free(ssl);
-        ssl = NULL;
+        ssl = nullptr;
     }
     return ssl;
 }
@@ -384,7 +385,7 @@ struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files
     CHECK(mode != TLS_DISABLED);
     if (is_given(files->cert) != is_given(files->key)) {
         err_set(em, E_INVALID, "a certificate needs its key, and a key its certificate");
-        return NULL;
+        return nullptr;
     }
     SSL_CTX *ssl = ssl_from_files(files, false, em);
     if (ssl && mode >= TLS_VERIFY_CA) {
@@ -392,10 +393,10 @@ struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files
         if (!is_given(files->ca) && SSL_CTX_set_default_verify_paths(ssl) != 1) {
             tls_fail(em, E_TLS, "cannot use the system's CA certificates");
             SSL_CTX_free(ssl);
-            return NULL;
+            return nullptr;
         }
     }
-    return ssl ? tls_ctx_from_ssl(ssl, mode) : NULL;
+    return ssl ? tls_ctx_from_ssl(ssl, mode) : nullptr;
 }
 
 void tls_ctx_ignore_dates(struct tls_ctx *ctx)
@@ -412,11 +413,11 @@ struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
 {
     if (!is_given(files->cert) || !is_given(files->key)) {
         err_set(em, E_INVALID, "a server needs a certificate and its key");
-        return NULL;
+        return nullptr;
     }
     SSL_CTX *ssl = ssl_from_files(files, true, em);
     if (!ssl) {
-        return NULL;
+        return nullptr;
     }
     if (is_given(files->ca)) {
         SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER, tls_on_verify);
@@ -434,8 +435,8 @@ struct tls_ctx *tls_ctx_ref(struct tls_ctx *ctx)
 
 uint64_t tls_ctx_expires(const struct tls_ctx *ctx)
 {
-    const X509 *cert = ctx ? SSL_CTX_get0_certificate(ctx->ssl) : NULL;
-    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
+    const X509 *cert = ctx ? SSL_CTX_get0_certificate(ctx->ssl) : nullptr;
+    ASN1_TIME *epoch = ASN1_TIME_set(nullptr, 0);
     int days = 0, seconds = 0;
     if (cert && epoch) {
         (void)ASN1_TIME_diff(&days, &seconds, epoch, X509_get0_notAfter(cert));
@@ -446,8 +447,8 @@ uint64_t tls_ctx_expires(const struct tls_ctx *ctx)
 
 bool tls_ctx_certificate(const struct tls_ctx *ctx, struct buf *pem)
 {
-    X509 *cert = ctx ? SSL_CTX_get0_certificate(ctx->ssl) : NULL;
-    BIO *bio = cert ? BIO_new(BIO_s_mem()) : NULL;
+    X509 *cert = ctx ? SSL_CTX_get0_certificate(ctx->ssl) : nullptr;
+    BIO *bio = cert ? BIO_new(BIO_s_mem()) : nullptr;
     return bio_drain(bio, bio && PEM_write_bio_X509(bio, cert) == 1, pem);
 }
 
@@ -467,11 +468,11 @@ static struct tls *tls_session_new(struct tls_ctx *ctx, struct errmsg *em)
 {
     ERR_clear_error();
     SSL *ssl = SSL_new(ctx->ssl);
-    BIO *bio = ssl ? BIO_new(ctx->method) : NULL;
+    BIO *bio = ssl ? BIO_new(ctx->method) : nullptr;
     if (!bio) {
         SSL_free(ssl);
         tls_fail(em, E_TLS, "cannot start TLS");
-        return NULL;
+        return nullptr;
     }
     struct tls *tls = MEM_NEW(struct tls, .ctx = tls_ctx_ref(ctx), .ssl = ssl);
     BIO_set_data(bio, tls);
@@ -506,7 +507,7 @@ static struct tls *set_required_name(struct tls *tls, struct errmsg *em)
         if (SSL_set1_host(tls->ssl, tls->name) != 1) {
             tls_fail(em, E_TLS, "TLS: the peer's name cannot be verified");
             tls_free(tls);
-            return NULL;
+            return nullptr;
         }
     }
     return tls;
@@ -516,13 +517,13 @@ struct tls *tls_client_new(struct tls_ctx *ctx, const char *server_name, struct 
 {
     struct tls *tls = tls_session_new(ctx, em);
     if (!tls) {
-        return NULL;
+        return nullptr;
     }
     SSL_set_connect_state(tls->ssl);
     if (!set_server_name(tls, server_name)) {
         tls_fail(em, E_TLS, "TLS: no server name to verify");
         tls_free(tls);
-        return NULL;
+        return nullptr;
     }
     return set_required_name(tls, em);
 }
@@ -533,7 +534,7 @@ struct tls *tls_server_new(struct tls_ctx *ctx, struct errmsg *em)
     if (tls) {
         SSL_set_accept_state(tls->ssl);
     }
-    return tls ? set_required_name(tls, em) : NULL;
+    return tls ? set_required_name(tls, em) : nullptr;
 }
 
 void tls_free(struct tls *tls)
@@ -600,9 +601,9 @@ int tls_feed(struct tls *tls, const void *data, size_t n, struct buf *plain, str
     if (!rc && out->err) {
         rc = err_set(em, out->err, "TLS: output buffer: %s", err_text(out->err));
     }
-    tls->in = NULL;
+    tls->in = nullptr;
     tls->nin = 0;
-    tls->out = NULL;
+    tls->out = nullptr;
     return rc;
 }
 
@@ -634,7 +635,7 @@ int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, stru
             rc = err_set(em, E_TLS, "TLS: cannot write now");
         }
     }
-    tls->out = NULL;
+    tls->out = nullptr;
     return rc;
 }
 
@@ -651,7 +652,7 @@ const char *tls_cipher(const struct tls *tls)
 void tls_peer_fingerprint(const struct tls *tls, char out[FINGERPRINT_SIZE])
 {
     X509 *cert = SSL_get0_peer_certificate(tls->ssl);
-    unsigned char *der = NULL;
+    unsigned char *der = nullptr;
     int n = cert ? i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der) : 0;
     server_key_fingerprint("tls", der, n > 0 ? (size_t)n : 0, out);
     OPENSSL_free(der);

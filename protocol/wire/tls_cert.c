@@ -30,8 +30,8 @@ static bool add_extension(X509 *cert, int nid, const char *value)
 {
     X509V3_CTX ctx;
     X509V3_set_ctx_nodb(&ctx);
-    X509V3_set_ctx(&ctx, cert, cert, NULL, NULL, 0);
-    X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, nid, value);
+    X509V3_set_ctx(&ctx, cert, cert, nullptr, nullptr, 0);
+    X509_EXTENSION *ext = X509V3_EXT_conf_nid(nullptr, &ctx, nid, value);
     bool ok = ext && X509_add_ext(cert, ext, -1) == 1;
     X509_EXTENSION_free(ext);
     return ok;
@@ -72,8 +72,8 @@ static bool fill_certificate(X509 *cert, EVP_PKEY *pkey, const char *const *name
     time_t from = (time_t)now;
     return X509_set_version(cert, X509_VERSION_3) == 1 &&
            ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1 | 1) == 1 &&
-           X509_time_adj_ex(X509_getm_notBefore(cert), -DAYS_BEFORE, 0, &from) != NULL &&
-           X509_time_adj_ex(X509_getm_notAfter(cert), DAYS_VALID, 0, &from) != NULL &&
+           X509_time_adj_ex(X509_getm_notBefore(cert), -DAYS_BEFORE, 0, &from) != nullptr &&
+           X509_time_adj_ex(X509_getm_notAfter(cert), DAYS_VALID, 0, &from) != nullptr &&
            X509_set_pubkey(cert, pkey) == 1 && set_subject(cert, names[0]) &&
            add_names(cert, names, n) &&
            add_extension(cert, NID_basic_constraints, "critical,CA:FALSE") &&
@@ -94,11 +94,12 @@ int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64
     EVP_PKEY *pkey = EVP_EC_gen("P-256");
     X509 *x509 = X509_new();
     bool ok = pkey && x509 && fill_certificate(x509, pkey, names, nnames, now, serial);
-    BIO *bio = ok ? BIO_new(BIO_s_mem()) : NULL;
+    BIO *bio = ok ? BIO_new(BIO_s_mem()) : nullptr;
     ok = bio_drain(bio, bio && PEM_write_bio_X509(bio, x509) == 1, cert);
-    bio = ok ? BIO_new(BIO_s_mem()) : NULL;
-    ok = bio_drain(bio, bio && PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) == 1,
-                   key);
+    bio = ok ? BIO_new(BIO_s_mem()) : nullptr;
+    ok = bio_drain(
+        bio, bio && PEM_write_bio_PrivateKey(bio, pkey, nullptr, nullptr, 0, nullptr, nullptr) == 1,
+        key);
     X509_free(x509);
     EVP_PKEY_free(pkey);
     if (!ok) {
@@ -112,7 +113,7 @@ int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64
 
 bool bio_drain(BIO *bio, bool written, struct buf *to)
 {
-    char *text = NULL;
+    char *text = nullptr;
     long n = bio && written ? BIO_get_mem_data(bio, &text) : 0;
     if (n > 0) {
         buf_bytes(to, text, (size_t)n);
@@ -124,12 +125,12 @@ bool bio_drain(BIO *bio, bool written, struct buf *to)
 BIO *bio_of_text(const char *pem)
 {
     size_t n = strlen(pem);
-    return n > INT_MAX ? NULL : BIO_new_mem_buf(pem, (int)n);
+    return n > INT_MAX ? nullptr : BIO_new_mem_buf(pem, (int)n);
 }
 
 X509 *bio_next_cert(BIO *bio)
 {
-    return bio ? PEM_read_bio_X509(bio, NULL, bio_no_passphrase, NULL) : NULL;
+    return bio ? PEM_read_bio_X509(bio, nullptr, bio_no_passphrase, nullptr) : nullptr;
 }
 
 int bio_no_passphrase(char *to, int size, int writing, void *arg)
@@ -152,7 +153,7 @@ enum { LINE_MAX_BYTES = 400 };
 /* Copies the content of a memory BIO as one line, and frees the BIO. */
 static void bio_take_line(BIO *bio, char *to, size_t size)
 {
-    char *text = NULL;
+    char *text = nullptr;
     long n = bio ? BIO_get_mem_data(bio, &text) : 0;
     text_copy(to, size, text, n > 0 ? (size_t)n : 0, false);
     BIO_free(bio);
@@ -180,7 +181,7 @@ static void print_time(const ASN1_TIME *time, char *to, size_t size)
  * if it has none. */
 static void print_alternative_names(X509 *cert, char *to, size_t size)
 {
-    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, nullptr, nullptr);
     BIO *bio = BIO_new(BIO_s_mem());
     for (int i = 0; bio && i < sk_GENERAL_NAME_num(names); i++) {
         if (i) {
@@ -270,15 +271,15 @@ int tls_cert_verify(const char *pem, const char *trusted, struct errmsg *em)
     char why[1024] = "invalid certificate";
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *check = X509_STORE_CTX_new();
-    BIO *bio = store ? bio_of_text(trusted) : NULL;
+    BIO *bio = store ? bio_of_text(trusted) : nullptr;
     for (X509 *one; (one = bio_next_cert(bio)); X509_free(one)) {
         (void)X509_STORE_add_cert(store, one);
     }
     BIO_free(bio);
     X509 *cert = read_cert_at(pem, 0);
-    bool ok = store && check && cert && X509_STORE_CTX_init(check, store, cert, NULL) == 1;
+    bool ok = store && check && cert && X509_STORE_CTX_init(check, store, cert, nullptr) == 1;
     if (ok && X509_verify_cert(check) != 1) {
-        tls_explain(check, NULL, why, sizeof why);
+        tls_explain(check, nullptr, why, sizeof why);
         ok = false;
     }
     X509_STORE_CTX_free(check);

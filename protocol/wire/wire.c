@@ -210,7 +210,7 @@ size_t wire_take_raw(struct wire *w, const uint8_t **bytes)
 {
     CHECK(!w->compress && !w->joining);
     size_t n = w->in.len - w->at;
-    *bytes = n ? w->in.data + w->at : NULL;
+    *bytes = n ? w->in.data + w->at : nullptr;
     w->at = w->in.len;
     return n;
 }
@@ -388,7 +388,7 @@ int wire_put2(struct wire *w, const void *head, size_t nhead, const void *body, 
 
 void wire_gather_to(struct wire *w, struct env_stream *stream)
 {
-    w->gather_to = stream && env_stream_can_gather(stream) ? stream : NULL;
+    w->gather_to = stream && env_stream_can_gather(stream) ? stream : nullptr;
 }
 
 /* Returns the size from which a body is sent without a copy. SIZE_MAX: all bodies are copied. */
@@ -440,7 +440,7 @@ int wire_put_many(struct wire *w, const void *head, size_t nhead, const uint8_t 
 
 int wire_put(struct wire *w, const void *payload, size_t n)
 {
-    return wire_put2(w, NULL, 0, payload, n);
+    return wire_put2(w, nullptr, 0, payload, n);
 }
 
 void wire_put_raw(struct wire *w, const void *bytes, size_t n)
@@ -586,7 +586,7 @@ struct buf *wire_output(struct wire *w)
         return from;
     }
     if (from->len && tls_ready(w->tls) && !w->sealed.err) {
-        int rc = tls_write(w->tls, from->data, from->len, &w->sealed, NULL);
+        int rc = tls_write(w->tls, from->data, from->len, &w->sealed, nullptr);
         if (rc) {
             w->sealed.err = rc;
         }
@@ -652,7 +652,7 @@ int wire_start_tls(struct wire *w, struct tls *tls, struct errmsg *em)
     buf_move(&early, &w->in);
     w->at = 0;
     struct errmsg why;
-    const uint8_t *rest = early.len > skip ? early.data + skip : NULL;
+    const uint8_t *rest = early.len > skip ? early.data + skip : nullptr;
     int rc = tls_feed(tls, rest, early.len - skip, &w->in, &w->sealed, &why);
     return rc ? wire_fail(w, rc, em, why.text) : 0;
 }
@@ -671,7 +671,7 @@ int wire_start_compress(struct wire *w, const struct compress_choice *choice, st
     wire_empty_buf(&w->plain);
     w->compress = compress_new(choice);
     w->packed_seq = w->seq;
-    buf_bytes(&w->packed_in, w->in.len > w->at ? w->in.data + w->at : NULL, w->in.len - w->at);
+    buf_bytes(&w->packed_in, w->in.len > w->at ? w->in.data + w->at : nullptr, w->in.len - w->at);
     buf_reset(&w->in);
     w->at = 0;
     if (w->packed_in.err) {

@@ -93,7 +93,7 @@ const struct raft_server *configuration_find(const struct raft_configuration *co
             return &configuration->servers[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t configuration_voters(const struct raft_configuration *configuration)

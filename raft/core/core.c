@@ -39,7 +39,7 @@ int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint6
         /* otherwise libraft takes no entries, because our raft_io reports no free space */
         raft_set_capacity_threshold(&core->raft, 0);
         /* otherwise each step formats text that nobody reads */
-        core->raft.tracer = NULL;
+        core->raft.tracer = nullptr;
         raft_set_heartbeat_timeout(&core->raft, HEARTBEAT_MS);
         raft_set_election_timeout(&core->raft, ELECTION_MS);
         raft_set_max_inflight_entries(&core->raft, CORE_WINDOW);
@@ -100,7 +100,7 @@ const char *core_error(const struct core *core)
 
 struct core *core_of(const struct raft_io *io)
 {
-    return io->data ? CONTAINER_OF(io->data, struct core, raft) : NULL;
+    return io->data ? CONTAINER_OF(io->data, struct core, raft) : nullptr;
 }
 
 /* clang-format off */
@@ -115,7 +115,7 @@ GETTER(uint64_t, core_now, core->raft.now)
 GETTER(uint64_t, core_committed_change, core->raft.configuration_committed_index)
 GETTER(uint64_t, core_uncommitted_change, core->raft.configuration_uncommitted_index)
 GETTER(bool, core_is_promoting, core->raft.leader_state.promotee_id != 0)
-GETTER(bool, core_is_transferring, core->raft.transfer != NULL)
+GETTER(bool, core_is_transferring, core->raft.transfer != nullptr)
 GETTER(uint64_t, core_successor, raft_transferee(&core->raft))
 GETTER(bool, core_takes_snapshot, core->raft.legacy.snapshot_taking)
 GETTER(bool, core_installs, core->raft.snapshot.installing)
@@ -151,12 +151,13 @@ void core_commit_change(struct core *core)
 
 int core_propose(struct core *core, struct raft_buffer *entry)
 {
-    return raft_apply(&core->raft, &core->apply[core->proposed++ % CORE_PROPOSALS], entry, 1, NULL);
+    return raft_apply(&core->raft, &core->apply[core->proposed++ % CORE_PROPOSALS], entry, 1,
+                      nullptr);
 }
 
 int core_transfer(struct core *core, uint64_t to)
 {
-    return raft_transfer(&core->raft, &core->transfer, to, NULL);
+    return raft_transfer(&core->raft, &core->transfer, to, nullptr);
 }
 
 int core_add(struct core *core, uint64_t id, const char *address)
@@ -164,21 +165,21 @@ int core_add(struct core *core, uint64_t id, const char *address)
     /* a replaced member's removal must be committed first (docs/internals/raft.md, workaround 15)
      */
     CHECK(!core_uncommitted_change(core));
-    return raft_add(&core->raft, &core->change, id, address, NULL);
+    return raft_add(&core->raft, &core->change, id, address, nullptr);
 }
 
 int core_assign(struct core *core, uint64_t id, int role)
 {
     CHECK(id !=
           core_id(core)); /* a leader never demotes itself (docs/internals/raft.md, workaround 3) */
-    return raft_assign(&core->raft, &core->change, id, role, NULL);
+    return raft_assign(&core->raft, &core->change, id, role, nullptr);
 }
 
 int core_remove(struct core *core, uint64_t id)
 {
     CHECK(id !=
           core_id(core)); /* a leader never removes itself (docs/internals/raft.md, workaround 3) */
-    return raft_remove(&core->raft, &core->change, id, NULL);
+    return raft_remove(&core->raft, &core->change, id, nullptr);
 }
 
 void core_snapshot_after(struct core *core, unsigned entries)
@@ -194,8 +195,8 @@ void core_set_trailing(struct core *core, unsigned entries)
 /* An address ends with a slash and the incarnation. 0: it has none. */
 static uint64_t directory_of(const char *address)
 {
-    const char *slash = address ? strrchr(address, '/') : NULL;
-    return slash ? INCARNATION_RANDOM(strtoull(slash + 1, NULL, 16)) : 0;
+    const char *slash = address ? strrchr(address, '/') : nullptr;
+    return slash ? INCARNATION_RANDOM(strtoull(slash + 1, nullptr, 16)) : 0;
 }
 
 bool core_is_predecessor_in(const struct core *core, const struct raft_configuration *members)

@@ -71,7 +71,7 @@ static struct rio_matched *rio_find_matched(const struct rio *rio, uint64_t id, 
             return (struct rio_matched *)(uintptr_t)&rio->matched[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void rio_send_to_member(struct rio *rio, const struct raft_message *m)
@@ -156,7 +156,7 @@ static int io_send(struct raft_io *io, struct raft_io_send *req, const struct ra
 static struct rio_matched *rio_matched_place(struct rio *rio, const struct raft_message *m)
 {
     const struct core *core = core_of(&rio->io);
-    struct rio_matched *place = NULL;
+    struct rio_matched *place = nullptr;
     for (size_t i = 0; i < WORKAROUND_PEERS && (!place || place->id != m->server_id); i++) {
         uint64_t id = rio->matched[i].id;
         if (id == m->server_id || (!place && !configuration_find(core_members(core), id))) {
@@ -398,7 +398,7 @@ bool rio_install(struct rio *rio, struct raft_message *m, const struct install *
     rio->heard = env_now(rio->loop);
     rio_deliver(rio, m);
     bool begun = rio->put.busy;
-    rio->put.install = begun ? install : NULL;
+    rio->put.install = begun ? install : nullptr;
     rio_turned(rio);
     return begun;
 }
@@ -454,13 +454,13 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 {
     struct rio *rio = rio_of(io);
     struct wal_found *found = &rio->found;
-    *snapshot = rio->has_snapshot ? rio_snapshot_for_raft(&rio->snapshot) : NULL;
+    *snapshot = rio->has_snapshot ? rio_snapshot_for_raft(&rio->snapshot) : nullptr;
     *start_index = found->n ? found->first : rio->next_index;
     *n_entries = found->n;
     rio->first_index = *start_index;
-    *entries = NULL;
+    *entries = nullptr;
     if (rio->has_snapshot && (!found->n || found->first > rio->snapshot.index)) {
-        rio_log_append(rio, rio->snapshot.index, rio->snapshot.term, RAFT_COMMAND, NULL, 0);
+        rio_log_append(rio, rio->snapshot.index, rio->snapshot.term, RAFT_COMMAND, nullptr, 0);
     }
     if (found->n) {
         *entries = raft_malloc(found->n * sizeof **entries);
@@ -476,7 +476,7 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         if (rio->handler->loaded && found->records[i].type == RAFT_COMMAND) {
             rio->handler->loaded(rio->owner, found->records[i].data, found->records[i].len);
         }
-        found->records[i].data = NULL;
+        found->records[i].data = nullptr;
     }
     wal_found_free(found);
     bool is_predecessor, is_alone = rio_leads_alone(rio, &is_predecessor);
@@ -665,7 +665,7 @@ GETTER(uint64_t, rio_stored_at, rio->stored_at)
 GETTER(uint64_t, rio_last_index, rio->next_index - 1)
 GETTER(uint64_t, rio_term, rio->stored_ballot.term)
 GETTER(const struct wal_found *, rio_found, &rio->found)
-GETTER(const struct snapshot *, rio_snapshot, rio->has_snapshot ? &rio->snapshot : NULL)
+GETTER(const struct snapshot *, rio_snapshot, rio->has_snapshot ? &rio->snapshot : nullptr)
 GETTER(uint64_t, rio_snapshot_index, rio->has_snapshot ? rio->snapshot.index : 0)
 GETTER(struct known_logs *, rio_known_logs, rio->known_logs)
 #undef GETTER
@@ -696,7 +696,7 @@ static void rio_close_wal(struct env_msg *msg)
     if (rio->wal) {
         rio_mark_clean_stop(rio);
         wal_close(rio->wal);
-        rio->wal = NULL;
+        rio->wal = nullptr;
     }
 }
 

@@ -28,8 +28,8 @@ void rio_log_free(struct rio *rio)
     }
     mem_free(rio->changes);
     mem_free(rio->terms);
-    rio->changes = NULL;
-    rio->terms = NULL;
+    rio->changes = nullptr;
+    rio->terms = nullptr;
     rio->n_changes = rio->n_terms = 0;
 }
 

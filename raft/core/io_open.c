@@ -34,7 +34,7 @@ static int rio_read_snapshot(struct rio *rio, struct errmsg *em)
         rv = 0;
     } else {
         bool differs = !rv && copy.index != rio->snapshot.index;
-        rio->stale_snapshot = differs ? SNAPSHOT_COPY_FILE : NULL;
+        rio->stale_snapshot = differs ? SNAPSHOT_COPY_FILE : nullptr;
         snapshot_free(&copy);
     }
     rio->has_snapshot = rio->has_snapshot_file = rv == 0;
@@ -46,7 +46,7 @@ static int rio_read_snapshot(struct rio *rio, struct errmsg *em)
 
 static struct log_position end_of(const struct wal_found *found)
 {
-    const struct wal_record *last = found->n ? &found->records[found->n - 1] : NULL;
+    const struct wal_record *last = found->n ? &found->records[found->n - 1] : nullptr;
     return last ? (struct log_position){last->term, last->index} : (struct log_position){};
 }
 
@@ -124,7 +124,7 @@ int rio_read_files(struct rio *rio, struct errmsg *em)
 
 const char *rio_damage(const struct rio *rio)
 {
-    return rio->damage.text[0] ? rio->damage.text : NULL;
+    return rio->damage.text[0] ? rio->damage.text : nullptr;
 }
 
 void rio_note_loss(struct rio *rio, const char *evidence)
@@ -220,7 +220,7 @@ void rio_mark_end(struct rio *rio, struct end_marker marker)
                              (marker.stopped_at.term && env_sync(rio->marker_file, &em)))) {
         env_log(rio->wal_env, ENV_WARN, "wal: no longer updating the end marker: %s", em.text);
         env_close(rio->marker_file);
-        rio->marker_file = NULL;
+        rio->marker_file = nullptr;
     }
 }
 

@@ -25,7 +25,7 @@ static void snapshot_put_finished(struct env_msg *msg)
     rio->has_snapshot = true;
     put->snapshot = (struct snapshot){};
     put->busy = false;
-    put->install = NULL;
+    put->install = nullptr;
     if (put->is_stored) {
         rio->has_snapshot_file = true;
         rio_scrub_snapshot_stored(rio, put->leaves_damage);
@@ -33,7 +33,7 @@ static void snapshot_put_finished(struct env_msg *msg)
     if (put->replaces_log && !put->status) {
         rio_log_free(rio);
         /* remember the term of the snapshot's last entry: the leader's next append refers to it */
-        rio_log_append(rio, rio->snapshot.index, rio->snapshot.term, RAFT_COMMAND, NULL, 0);
+        rio_log_append(rio, rio->snapshot.index, rio->snapshot.term, RAFT_COMMAND, nullptr, 0);
         rio->first_index = rio->snapshot.index + 1;
     } else if (!put->replaces_log) {
         rio_log_covered(rio, rio->snapshot.index);

@@ -46,7 +46,7 @@ static void probe_write(struct env_msg *msg)
     struct rio *rio = CONTAINER_OF(msg, struct rio, probe.msg);
     char path[WAL_PATH_MAX];
     struct errmsg em;
-    struct env_file *file = NULL;
+    struct env_file *file = nullptr;
     uint8_t *block = aligned_alloc(ENV_BLOCK, ENV_BLOCK);
     CHECK(block);
     memset(block, 0, ENV_BLOCK);

@@ -20,7 +20,7 @@
 static void rio_write_items(struct rio *rio, struct item *items)
 {
     struct errmsg em;
-    struct wal_record *records = NULL;
+    struct wal_record *records = nullptr;
     size_t n = 0;
     int rv = 0;
     for (struct item *item = items; item && !rv; item = item->next) {
@@ -108,7 +108,7 @@ static void rio_on_batch_written(struct env_msg *msg)
     struct rio *rio = CONTAINER_OF(msg, struct rio, batch.msg);
     struct item *item = rio->batch.items;
     rio->batch.busy = false;
-    rio->batch.items = NULL;
+    rio->batch.items = nullptr;
     rio->stored_at = env_now(rio->loop);
     latency_add(&rio->writes, rio->stored_at - rio->batch.began);
     rio_count_writes(rio, rio->batch.took, rio_count_as_writes(item));
@@ -163,14 +163,14 @@ void rio_start_batch(struct rio *rio)
     rio->batch.marker = rio_marker(rio);
     rio->batch.busy = true;
     rio->batch.began = env_now(rio->loop);
-    rio->first = NULL;
+    rio->first = nullptr;
     env_post_run(rio->wal_env, &rio->batch.msg, rio_write_batch);
 }
 
 static void rio_on_start_due(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, start_msg);
-    msg->run = NULL;
+    msg->run = nullptr;
     if (rio->closing) {
         rio_finish_close(rio);
     } else {
@@ -200,7 +200,7 @@ static void rio_queue_item(struct rio *rio, struct item item)
 
 void rio_queue_ballot(struct rio *rio)
 {
-    struct item *last = rio->first ? CONTAINER_OF(rio->tail, struct item, next) : NULL;
+    struct item *last = rio->first ? CONTAINER_OF(rio->tail, struct item, next) : nullptr;
     if (last && last->kind == ITEM_BALLOT) {
         last->ballot = rio->ballot;
     } else {
@@ -256,6 +256,6 @@ static void rio_cancel_newest_first(struct item *item)
 void rio_cancel_queued(struct rio *rio)
 {
     struct item *items = rio->first;
-    rio->first = NULL;
+    rio->first = nullptr;
     rio_cancel_newest_first(items);
 }

@@ -122,7 +122,7 @@ static int known_logs_create(struct known_logs *m, const char *dir, const char *
                              struct errmsg *em)
 {
     char tmp[PATH_BYTES];
-    uint8_t *block = NULL;
+    uint8_t *block = nullptr;
     snprintf(tmp, sizeof tmp, "%s/" FILE_NAME ".tmp", dir);
     int rv = env_open(m->loop, tmp, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_TRUNC | ENV_DURABLE,
                       &m->file, em);
@@ -173,7 +173,7 @@ const struct known_log *known_logs_of(const struct known_logs *m, uint64_t id, u
             return &m->rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void known_logs_take(struct known_logs *m, const struct known_log *rows, size_t n)

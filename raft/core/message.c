@@ -282,7 +282,7 @@ static const struct raft_kind *message_find_raft_kind(unsigned type, enum messag
             return &raft_kinds[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct span message_append_put(struct buf *b, const struct raft_message *m, unsigned n_entries)

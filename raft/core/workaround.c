@@ -96,7 +96,7 @@ static void workaround_hold_result(struct workaround *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
     uint64_t stored = core_stored(g->core);
-    struct workaround_held *place = NULL;
+    struct workaround_held *place = nullptr;
     if (!core_leads(g->core) || result->rejected || result->term != core_term(g->core) ||
         result->last_log_index <= stored || MUTATED(OWN_DISK)) {
         return;
@@ -158,7 +158,7 @@ static void workaround_skip_committed(struct workaround *g, struct raft_message 
     /* No entry is left: pass on an empty append as a sign of life. libraft answers that it has the
      * log up to prev_log_index + n_entries, so set prev_log_index to our commit index. */
     message_raft_free(m);
-    a->entries = NULL;
+    a->entries = nullptr;
     a->n_entries = 0;
     a->prev_log_index = commit;
     a->prev_log_term = g->term_at(g->log, commit);

@@ -460,7 +460,7 @@ static void fetch_drop_target(struct fetch *f)
     fetch_forget_requests(f);
     fetch_free_spares(f);
     state_free(f->target);
-    f->target = NULL;
+    f->target = nullptr;
     buf_free(&f->manifest);
 }
 
@@ -809,7 +809,7 @@ static void fetch_on_finished(struct fetch *f, bool right)
     if (f->file.newest && f->is_indexed) {
         f->phase = PHASE_INDEX;
     } else if (!fetch_switch_offer(f, is_old && !f->file.newest)) {
-        fetch_next_file(f, NULL);
+        fetch_next_file(f, nullptr);
     }
 }
 
@@ -822,7 +822,7 @@ static void fetch_on_index_made(void *owner, const struct fetch_file *file, stru
     buf_move(&t.data, index);
     fetch_disk_do(f->disk, &t);
     if (f->phase == PHASE_INDEX && file->newest) {
-        fetch_next_file(f, NULL);
+        fetch_next_file(f, nullptr);
     }
 }
 
@@ -969,7 +969,7 @@ void fetch_offered(struct fetch *f, uint64_t leader, struct raft_message *m, uin
 
 void fetch_on_piece(struct fetch *f, uint64_t peer, const struct message_piece *p)
 {
-    struct piece_request *s = NULL;
+    struct piece_request *s = nullptr;
     for (unsigned i = 0; i < f->n_requests; i++) {
         struct piece_request *at = fetch_request_at(f, i);
         s = at->ticket == p->ticket && at->peer == peer ? at : s;
@@ -1044,7 +1044,7 @@ static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
     case FETCH_PREPARE: fetch_on_prepared(f, t->at); break;
     case FETCH_WRITE:
         /* the task must not free the piece: fetch_index_there takes it and returns it later */
-        t->piece = NULL;
+        t->piece = nullptr;
         f->done += piece->n;
         fetch_measure_rate(f, piece->n);
         fetch_trend_add_piece(&f->trend, env_now(f->loop), piece->n);
@@ -1088,7 +1088,7 @@ struct fetch *fetch_open(struct env *loop, const char *data_dir,
     env_timer_open(loop, &f->tick, fetch_on_tick);
     env_timer_open(loop, &f->retry, fetch_send_answers);
     struct errmsg em;
-    int rv = env_list_dir(loop, leftovers, ignore_name, NULL, &em);
+    int rv = env_list_dir(loop, leftovers, ignore_name, nullptr, &em);
     if (rv && rv != E_NOTFOUND) {
         env_log(loop, ENV_WARN, "raft: %s", em.text);
     }

@@ -92,9 +92,9 @@ static void fetch_disk_die_if_unwritten(struct fetch_disk *d, int rv, const char
 static void fetch_disk_close_file(struct fetch_disk *d)
 {
     env_close(d->handle);
-    d->handle = NULL;
+    d->handle = nullptr;
     mem_free(d->path);
-    d->path = NULL;
+    d->path = nullptr;
 }
 
 /* Adds the open file's bytes from d->at to `end`, as far as it has them, to the checksum. */
@@ -281,7 +281,7 @@ static void fetch_disk_read_for_peer(struct fetch_disk *d, struct fetch_task *t)
      * next time */
     if (d->serving && got < t->wanted.n) {
         env_close(d->serving);
-        d->serving = NULL;
+        d->serving = nullptr;
     }
 }
 

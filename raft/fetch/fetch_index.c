@@ -62,7 +62,7 @@ static void fetch_index_give_up(struct fetch_index *x, const char *why)
                 x->file.name, why);
     }
     index_ahead_free(x->ahead);
-    x->ahead = NULL;
+    x->ahead = nullptr;
 }
 
 static void fetch_index_begin_file(struct fetch_index *x, const struct index_task *t)
@@ -91,7 +91,7 @@ static void fetch_index_read_on(struct fetch_index *x, const struct index_task *
 {
     int rv = 1;
     while (rv == 1 && x->ahead && fetch_index_is_wanted(t)) {
-        rv = index_ahead_step(x->ahead, there, t->piece ? t->piece->bytes : NULL,
+        rv = index_ahead_step(x->ahead, there, t->piece ? t->piece->bytes : nullptr,
                               t->piece ? t->piece->n : 0, STEP, &x->em);
     }
     if (rv < 0) {
@@ -109,7 +109,7 @@ static void fetch_index_end_file(struct fetch_index *x, struct index_task *t)
         fetch_index_give_up(x, x->em.text);
     }
     if (!x->file.newest) {
-        fetch_index_give_up(x, NULL);
+        fetch_index_give_up(x, nullptr);
     }
 }
 
@@ -120,12 +120,12 @@ static void fetch_index_run_task(struct env_msg *msg)
     struct index_task *t = CONTAINER_OF(msg, struct index_task, msg);
     struct fetch_index *x = t->x;
     if (t->kind == TASK_DROP) {
-        fetch_index_give_up(x, NULL);
+        fetch_index_give_up(x, nullptr);
         mem_free(t);
         return;
     }
     if (!fetch_index_is_wanted(t)) {
-        fetch_index_give_up(x, NULL);
+        fetch_index_give_up(x, nullptr);
     } else if (t->kind == TASK_BEGIN) {
         fetch_index_begin_file(x, t);
     }
@@ -156,7 +156,7 @@ static void fetch_index_answer(struct env_msg *msg)
     x->begins -= t->kind == TASK_BEGIN;
     if (!x->closed && t->piece) {
         x->handler->passed(x->owner, t->piece);
-        t->piece = NULL;
+        t->piece = nullptr;
     }
     buf_free(&t->made);
     fetch_piece_free(t->piece);
@@ -209,7 +209,7 @@ void fetch_index_there(struct fetch_index *x, struct fetch_piece *piece)
      * later. */
     bool begins = x->begins > 0;
     t->there = piece->end;
-    t->piece = begins ? NULL : piece;
+    t->piece = begins ? nullptr : piece;
     env_post(fetch_thread(x->loop, "fetch-index", &x->env), &t->msg);
     if (begins) {
         x->handler->passed(x->owner, piece);

@@ -81,7 +81,7 @@ static const char *address_told_at_joining(const struct cluster *c,
     return f->phase == FORMATION_JOINED && told && told->incarnation == m->incarnation &&
                    told->address[0]
                ? told->address
-               : NULL;
+               : nullptr;
 }
 
 void cluster_address_update(const struct cluster *c, struct formation_member *m)
@@ -100,8 +100,9 @@ void cluster_address_update(const struct cluster *c, struct formation_member *m)
 static bool address_is_same(const char *a, const char *b)
 {
     struct env_addr x, y;
-    return !strcmp(a, b) || (!env_addr_parse(a, 0, &x, NULL) && !env_addr_parse(b, 0, &y, NULL) &&
-                             !strcmp(x.host, y.host) && x.port == y.port);
+    return !strcmp(a, b) ||
+           (!env_addr_parse(a, 0, &x, nullptr) && !env_addr_parse(b, 0, &y, nullptr) &&
+            !strcmp(x.host, y.host) && x.port == y.port);
 }
 
 static void address_on_proposed(void *arg, int status)
@@ -115,7 +116,7 @@ void cluster_address_heard(struct cluster *c, const struct formation_member *kno
                            const char *address)
 {
     struct env_addr parsed;
-    bool valid = !env_addr_parse(address, 0, &parsed, NULL) && parsed.port;
+    bool valid = !env_addr_parse(address, 0, &parsed, nullptr) && parsed.port;
     if (!c->leading || c->addresses->proposed || !valid ||
         address_is_same(known->address, address)) {
         return;
@@ -146,7 +147,7 @@ void cluster_address_own(const struct cluster *c, const struct formation_member 
     snprintf(text, size, "%s", c->addresses->advertise);
     if (!text[0] && !all &&
         (!known ||
-         (!env_addr_parse(known->address, 0, &now, NULL) && address_is_numeric(now.host)))) {
+         (!env_addr_parse(known->address, 0, &now, nullptr) && address_is_numeric(now.host)))) {
         env_addr_format(listen, text, size);
     }
 }

@@ -97,7 +97,8 @@ static bool admit_still_has_log(const struct cluster *c, const struct message_he
     struct known_log log = admit_known_log(c, s);
     const struct known_logs *known = rio_known_logs(c->rio);
     /* what we knew of the member's log before our last start */
-    const struct known_log *before = known ? known_logs_of(known, h->from, h->incarnation) : NULL;
+    const struct known_log *before = known ? known_logs_of(known, h->from, h->incarnation)
+                                           : nullptr;
     if (before && !MUTATED(MEMORY)) {
         log.held = before->held > log.held ? before->held : log.held;
         log.term = before->term > log.term ? before->term : log.term;
@@ -289,7 +290,7 @@ static const struct member_claim *admit_find_claim(const struct cluster *c, uint
             return &c->admission->claims[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint64_t cluster_claimed_incarnation(const struct cluster *c, const struct member_plan *p)
@@ -315,7 +316,7 @@ static void admit_list_for_joiner(const struct cluster *c, struct message_join_a
 
 static void admit_note_claim(struct cluster *c, const struct message_join *j, uint64_t counter)
 {
-    struct member_claim *place = NULL;
+    struct member_claim *place = nullptr;
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && (!place || place->id != j->id); i++) {
         if (c->admission->claims[i].id == j->id ||
             (!place && !admit_find_claim(c, c->admission->claims[i].id))) {

@@ -56,11 +56,11 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
     }
     if (c->started && core_members(c->core)->n) { /* from now on the log says who the members are */
         join_close(c->joining->join);
-        c->joining->join = NULL;
+        c->joining->join = nullptr;
         return;
     }
     if (a->n) {
-        c->joining->is_id_taken = formation_find(a->members, a->n, c->id) != NULL;
+        c->joining->is_id_taken = formation_find(a->members, a->n, c->id) != nullptr;
     }
     if (a->verdict == JOIN_NO) {
         cluster_refused(c, a->text);
@@ -69,7 +69,7 @@ static void cluster_join_on_answer(void *owner, struct message_join_answer *a)
         cluster_join_as_told(c, a);
         if (asked && c->formation.phase == FORMATION_JOINED) { /* ask less often from now on */
             join_close(c->joining->join);
-            c->joining->join = NULL;
+            c->joining->join = nullptr;
             cluster_join_begin(c);
         }
     }
@@ -102,7 +102,7 @@ void cluster_join_open(struct cluster *c, const struct cluster_options *o)
 void cluster_join_use_tls(struct cluster *c, struct tls_ctx *tls)
 {
     tls_ctx_free(c->joining->tls);
-    c->joining->tls = tls ? tls_ctx_ref(tls) : NULL;
+    c->joining->tls = tls ? tls_ctx_ref(tls) : nullptr;
 }
 
 void cluster_join_begin(struct cluster *c)
@@ -132,7 +132,7 @@ void cluster_join_begin(struct cluster *c)
 static void cluster_join_on_invited(struct env_msg *msg)
 {
     struct cluster *c = CONTAINER_OF(msg, struct joining, invited)->cluster;
-    msg->run = NULL;
+    msg->run = nullptr;
     if (c->closing || formation_is_member(&c->formation) || c->joining->join ||
         !c->joining->n_ask) {
         return;
@@ -155,7 +155,7 @@ void cluster_join_invited(struct cluster *c, const char *address)
 void cluster_join_close(struct cluster *c)
 {
     join_close(c->joining->join);
-    c->joining->join = NULL;
+    c->joining->join = nullptr;
     tls_ctx_free(c->joining->tls);
-    c->joining->tls = NULL;
+    c->joining->tls = nullptr;
 }

@@ -152,7 +152,7 @@ struct formation_member *formation_find(const struct formation_member *members, 
             return (struct formation_member *)(uintptr_t)&members[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void formation_join(struct formation *f, uint64_t incarnation)
@@ -204,7 +204,7 @@ int formation_open(struct env *loop, const char *dir, uint64_t self, uint64_t in
             formation_store(f);
         }
     }
-    struct formation_member *me = rv ? NULL : formation_find(f->members, f->n, self);
+    struct formation_member *me = rv ? nullptr : formation_find(f->members, f->n, self);
     if (!rv && (!me || INCARNATION_RANDOM(me->incarnation) != incarnation)) {
         rv = err_set(
             em, E_INVALID,
@@ -221,7 +221,7 @@ int formation_open(struct env *loop, const char *dir, uint64_t self, uint64_t in
 void formation_close(struct formation *f)
 {
     mem_free(f->dir);
-    f->dir = NULL;
+    f->dir = nullptr;
 }
 
 /* ---- messages ---- */

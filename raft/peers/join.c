@@ -199,7 +199,7 @@ static void join_on_connected(void *owner)
         return;
     }
     j->tls = tls_client_new(j->options.tls, j->addr.host, &em);
-    int rv = j->tls ? tls_feed(j->tls, NULL, 0, &j->input, &j->wire, &em) : E_TLS;
+    int rv = j->tls ? tls_feed(j->tls, nullptr, 0, &j->input, &j->wire, &em) : E_TLS;
     if (rv) {
         join_fail_attempt(j, em.text);
     } else {
@@ -216,10 +216,10 @@ static void join_clean_up(struct join *j)
 {
     if (j->stream) {
         env_stream_close(j->stream);
-        j->stream = NULL;
+        j->stream = nullptr;
     }
     tls_free(j->tls);
-    j->tls = NULL;
+    j->tls = nullptr;
     buf_reset(&j->input);
     buf_reset(&j->wire);
 }
@@ -267,7 +267,7 @@ struct join *join_open(const struct join_options *o, join_answered *answered, vo
     }
     j->next = j->n - 1;
     env_timer_open(o->loop, &j->timer, join_on_timer);
-    j->options.tls = o->tls ? tls_ctx_ref(o->tls) : NULL;
+    j->options.tls = o->tls ? tls_ctx_ref(o->tls) : nullptr;
     env_timer_start(&j->timer, 0);
     return j;
 }

@@ -104,7 +104,7 @@ static struct peer *peers_find(const struct peers *p, uint64_t id)
             return p->list[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- the end of a connection ---- */
@@ -124,7 +124,7 @@ static void conn_free(struct conn *c)
 static void peers_free_dead(struct env_msg *msg)
 {
     struct peers *p = CONTAINER_OF(msg, struct peers, free_msg);
-    msg->run = NULL;
+    msg->run = nullptr;
     while (p->dead) {
         struct conn *c = p->dead;
         p->dead = c->next;
@@ -156,10 +156,10 @@ static void conn_drop(struct conn *c)
     env_timer_stop(&c->timer);
     MEM_UNLINK(p->incoming, c);
     if (c->peer && c->peer->out == c) {
-        c->peer->out = NULL;
+        c->peer->out = nullptr;
     }
     if (c->peer && c->peer->in == c) {
-        c->peer->in = NULL;
+        c->peer->in = nullptr;
     }
     c->next = p->dead;
     p->dead = c;
@@ -567,7 +567,7 @@ static void conn_on_connected(void *owner)
     struct errmsg em;
     env_timer_start(&c->timer, CONNECT_S * ENV_S);
     c->tls = tls_client_new(p->tls.client, c->peer->addr.host, &em);
-    int rv = c->tls ? tls_feed(c->tls, NULL, 0, &c->input, &c->wire, &em) : E_TLS;
+    int rv = c->tls ? tls_feed(c->tls, nullptr, 0, &c->input, &c->wire, &em) : E_TLS;
     if (rv) {
         conn_end(c, rv, em.text);
         return;
@@ -589,7 +589,7 @@ static const struct env_stream_handler stream_handler = {.name = "a member",
 
 static struct conn *conn_new(struct peers *p, struct peer *peer, unsigned seconds)
 {
-    struct conn *c = MEM_NEW(struct conn, .peers = p, .peer = peer, .outgoing = peer != NULL,
+    struct conn *c = MEM_NEW(struct conn, .peers = p, .peer = peer, .outgoing = peer != nullptr,
                              .input.max = INPUT_MAX, .wire.max = OUTPUT_MAX);
     env_timer_open(p->loop, &c->timer, conn_on_timeout);
     env_timer_start(&c->timer, seconds * ENV_S);
@@ -643,7 +643,7 @@ static size_t peers_count_from_same_host(const struct peers *p, const struct con
  * joins, or a member that connects from another address than the one at which it listens. */
 static void peers_make_room(struct peers *p, bool neighbour)
 {
-    struct conn *oldest = NULL;
+    struct conn *oldest = nullptr;
     size_t n = 0, most = 0;
     for (struct conn *c = p->incoming; c; c = c->next) { /* the list has the newest one first */
         if (!c->peer && c->neighbour == neighbour) {
@@ -664,7 +664,7 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
 {
     struct peers *p = owner;
     bool neighbour = peers_is_neighbour(p, env_socket_peer(socket)->host);
-    struct conn *c = p->closing ? NULL : conn_new(p, NULL, neighbour ? NEIGHBOUR_S : HELLO_S);
+    struct conn *c = p->closing ? nullptr : conn_new(p, nullptr, neighbour ? NEIGHBOUR_S : HELLO_S);
     struct errmsg em;
     if (!c) {
         env_socket_close(socket);
@@ -673,7 +673,7 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
     peers_make_room(p, neighbour);
     c->neighbour = neighbour;
     c->from = *env_socket_peer(socket);
-    c->tls = p->tls.server ? tls_server_new(p->tls.server, &em) : NULL;
+    c->tls = p->tls.server ? tls_server_new(p->tls.server, &em) : nullptr;
     if (p->tls.server && !c->tls) {
         env_log(p->loop, ENV_ERROR, "peers: cannot start TLS for the connection from %s: %s",
                 c->from.text, em.text);
@@ -713,8 +713,8 @@ void peers_use_tls(struct peers *p, const struct peers_tls *tls, bool reconnects
 {
     tls_ctx_free(p->tls.server);
     tls_ctx_free(p->tls.client);
-    p->tls.server = tls->server ? tls_ctx_ref(tls->server) : NULL;
-    p->tls.client = tls->client ? tls_ctx_ref(tls->client) : NULL;
+    p->tls.server = tls->server ? tls_ctx_ref(tls->server) : nullptr;
+    p->tls.client = tls->client ? tls_ctx_ref(tls->client) : nullptr;
     while (reconnects && p->incoming) {
         conn_drop(p->incoming);
     }
@@ -755,7 +755,7 @@ void peers_set(struct peers *p, uint64_t id, const char *address)
 {
     struct peer *peer = peers_find(p, id);
     struct env_addr addr;
-    if (env_addr_parse(address, 0, &addr, NULL)) {
+    if (env_addr_parse(address, 0, &addr, nullptr)) {
         return;
     }
     if (!peer) {

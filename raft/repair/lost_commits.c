@@ -116,7 +116,7 @@ void cluster_diverged(void *owner)
 
 bool cluster_has_diverged(const struct cluster *c)
 {
-    return c->losses->last_words != NULL;
+    return c->losses->last_words != nullptr;
 }
 
 const char *cluster_losses_report(const struct cluster *c)

@@ -67,7 +67,7 @@ static int start_compare_checkpoint(struct cluster *c, const char *data_dir, str
     if (rv && rv != E_NOTFOUND) {
         env_log(c->loop, ENV_WARN, "storage: %s", why.text);
     }
-    if (rv || checkpoint_decode(&cp, bytes.data, bytes.len, NULL) ||
+    if (rv || checkpoint_decode(&cp, bytes.data, bytes.len, nullptr) ||
         cp.index <= rio_last_index(c->rio)) {
         return 0;
     }
@@ -127,11 +127,11 @@ static int start_with_snapshot(struct cluster *c, const char *data_dir, struct s
 
 int cluster_start_storage(struct cluster *c, const struct cluster_options *o, struct errmsg *em)
 {
-    struct state *state = NULL;
+    struct state *state = nullptr;
     int rv = level_check(c->rio, o->data_dir, c->level, em);
     if (o->first_state) { /* the files of a seeded node do not come from its log */
         rv = rv ? rv : rio_resume(c->rio, em);
-        return rv ? rv : store_open(c->loop, o->data_dir, NULL, &c->store, em);
+        return rv ? rv : store_open(c->loop, o->data_dir, nullptr, &c->store, em);
     }
     rv = rv ? rv : start_read_state(c, &state, em);
     rv = rv ? rv : start_with_snapshot(c, o->data_dir, state, em);

@@ -91,10 +91,10 @@ static struct audit_note *audit_find(const struct audit *audit, const struct aud
             fields_equal(&old->author, &note->author, FIELDS(author_fields))) {
             bool is_recent = note->first >= old->first &&
                              (note->first - old->first) / 1000000 < note->repeats_s;
-            return is_recent ? old : NULL;
+            return is_recent ? old : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct audit_note *audit_find_repeated(const struct audit *audit,

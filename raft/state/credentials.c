@@ -13,7 +13,7 @@ const struct record_credential *credentials_next(const struct state *s, size_t *
             return &r->credential;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct record_credential *credentials_find(const struct state *s, const char *address)

@@ -21,7 +21,7 @@ static bool cut_is_plausible_for_mysql(const struct state *s, uint32_t server_id
 {
     LOCAL_GTIDS(cut) = gtid_set_new(FLAVOUR_MYSQL);
     const struct record_server *other;
-    if (gtid_set_parse(cut, text, strlen(text), NULL) || gtid_set_count(cut) > TAIL_MAX ||
+    if (gtid_set_parse(cut, text, strlen(text), nullptr) || gtid_set_count(cut) > TAIL_MAX ||
         cut_names_uuid(cut, state_era(s)->origin.uuid)) {
         return false;
     }

@@ -194,7 +194,7 @@ void entry_set_put(struct buf *b, const struct gtid_set *set)
 int entry_set_get(struct cur *c, struct gtid_set **set)
 {
     uint8_t flavour = cur_u8(c);
-    *set = NULL;
+    *set = nullptr;
     if (!cur_ok(c) || flavour > FLAVOUR_MARIADB) {
         return E_MALFORMED;
     }
@@ -203,10 +203,10 @@ int entry_set_get(struct cur *c, struct gtid_set **set)
     }
     struct cur bytes = cur_sub(c, cur_u32(c));
     *set = gtid_set_new((enum flavour)flavour);
-    int rv = gtid_set_decode(*set, &bytes, NULL);
+    int rv = gtid_set_decode(*set, &bytes, nullptr);
     if (rv || !cur_done(&bytes)) {
         gtid_set_free(*set);
-        *set = NULL;
+        *set = nullptr;
         return E_MALFORMED;
     }
     return 0;
@@ -230,7 +230,7 @@ int entry_read_file(struct cur *body, struct entry_file *f)
     int rv = entry_set_get(body, &f->before);
     if (!rv && !cur_done(body)) {
         gtid_set_free(f->before);
-        f->before = NULL;
+        f->before = nullptr;
         rv = E_MALFORMED;
     }
     return rv;
@@ -270,8 +270,8 @@ void entry_put_events(struct buf *b, const struct entry_events *e, const struct 
 void entry_events_free(struct entry_events *e)
 {
     mem_free(e->unpacked);
-    e->unpacked = NULL;
-    e->bytes = NULL;
+    e->unpacked = nullptr;
+    e->bytes = nullptr;
     e->n = 0;
 }
 
@@ -297,7 +297,7 @@ static int entry_unpack(struct entry_events *e, uint32_t raw, const uint8_t *pac
 int entry_read_events(struct cur *body, struct entry_events *e)
 {
     size_t n, all = cur_left(body);
-    e->unpacked = NULL;
+    e->unpacked = nullptr;
     e->packed = 0;
     fields_get(body, e, FIELDS(events_fields));
     e->how_at = ENTRY_HEAD + all - cur_left(body);

@@ -15,7 +15,7 @@ struct policy state_policy(const struct state *s)
         .mode = state_mode(s),
         .relaxes_source = !strcmp(setting_text(s, SETTING_ID_durability), "cluster")};
     /* A waiver may name a check that a later version has removed. */
-    (void)policy_waive(&policy, setting_text(s, SETTING_ID_waive), NULL);
+    (void)policy_waive(&policy, setting_text(s, SETTING_ID_waive), nullptr);
     return policy;
 }
 
@@ -45,5 +45,5 @@ struct managed_obstacle state_managed_obstacle_since(const struct state *s,
 
 struct managed_obstacle state_managed_obstacle(const struct state *s)
 {
-    return state_managed_obstacle_since(s, state_file(s) ? state_file(s)->before : NULL);
+    return state_managed_obstacle_since(s, state_file(s) ? state_file(s)->before : nullptr);
 }

@@ -33,7 +33,7 @@ const struct alarm *pins_alarm(const struct state *s, const char *address)
             return a;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
@@ -100,7 +100,7 @@ void pins_apply(struct state *s, const struct record_pin *pin)
     if (records_count(&s->records, RECORD_PIN) > PINS_MAX) {
         pins_drop_oldest(s, pin);
     }
-    const struct alarm *alarm = pin->by_operator ? pins_alarm(s, pin->address) : NULL;
+    const struct alarm *alarm = pin->by_operator ? pins_alarm(s, pin->address) : nullptr;
     if (alarm) {
         s->alarms[alarm - s->alarms].acknowledged = true;
     }

@@ -157,7 +157,7 @@ static size_t records_at(const struct records *records, const struct record *key
 const struct record *records_find(const struct records *records, const struct record *key)
 {
     size_t at = records_at(records, key);
-    return at < records->n ? &records->all[at] : NULL;
+    return at < records->n ? &records->all[at] : nullptr;
 }
 
 const struct record *records_get(const struct records *records, enum record_kind kind)

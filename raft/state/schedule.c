@@ -60,7 +60,7 @@ int schedule_apply(struct state *s, struct cur *body)
         memcpy(head.events.list, list, n < PART_BYTES ? n : PART_BYTES);
     }
     records_set(&s->records, &head);
-    records_remove(&s->records, is_part, NULL);
+    records_remove(&s->records, is_part, nullptr);
     for (size_t at = PART_BYTES; at < n; at += PART_BYTES) {
         struct record part = {.kind = RECORD_EVENTS_PART, .events_part.offset = (uint32_t)at};
         memcpy(part.events_part.list, list + at, n - at < PART_BYTES ? n - at : PART_BYTES);

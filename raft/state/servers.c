@@ -35,7 +35,7 @@ struct server_name servers_name(const struct state *s, uint32_t server_id)
 const struct record_failover_account *servers_account(const struct state *s)
 {
     const struct record *r = records_get(&s->records, RECORD_FAILOVER_ACCOUNT);
-    return r->failover_account.user[0] ? &r->failover_account : NULL;
+    return r->failover_account.user[0] ? &r->failover_account : nullptr;
 }
 
 struct source_settings servers_login(const struct state *s,
@@ -64,13 +64,13 @@ static const struct record *servers_next_record(const struct state *s, enum reco
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct record_server *servers_next(const struct state *s, size_t *at)
 {
     const struct record *r = servers_next_record(s, RECORD_SERVER, at);
-    return r ? &r->server : NULL;
+    return r ? &r->server : nullptr;
 }
 
 uint32_t servers_source_id(const struct state *s)
@@ -257,7 +257,7 @@ struct finding_text servers_unfitness_text(const struct state *s, uint32_t serve
     struct finding_text result;
     const char *reason = status.is_unsynced     ? SERVER_IS_UNSYNCED
                          : p.by_state < FIT_NOW ? SERVER_STATE_MEANINGS[status.state]
-                                                : NULL;
+                                                : nullptr;
     for (enum check_id id = 0; id < CHECK_COUNT && !reason; id++) {
         if (p.by_check[id] == FIT_NOW) {
             continue;

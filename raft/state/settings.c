@@ -25,7 +25,7 @@ const struct setting *setting_find(const char *name)
             return &SETTINGS_TABLE[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool setting_parse_number(const struct setting *setting, const char *text, uint64_t *number)
@@ -58,7 +58,7 @@ int setting_read(const struct setting *setting, const char *text,
         return snprintf(value, SETTING_VALUE_SIZE, "%s", text) < SETTING_VALUE_SIZE ? 0 : E_INVALID;
     }
     if (setting->kind == SETTING_CHOICE) {
-        const char *choice = NULL;
+        const char *choice = nullptr;
         size_t n = setting_find_choice(setting, text, &choice);
         snprintf(value, SETTING_VALUE_SIZE, "%.*s", (int)n, choice ? choice : "");
         return n ? 0 : E_INVALID;

@@ -118,18 +118,18 @@ const struct source_change *source_change_find(const struct state *s, uint64_t n
             return &s->source_changes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct source_change *source_change_newest(const struct state *s)
 {
-    return s->n_source_changes ? &s->source_changes[s->n_source_changes - 1] : NULL;
+    return s->n_source_changes ? &s->source_changes[s->n_source_changes - 1] : nullptr;
 }
 
 const struct source_change *source_change_unfinished(const struct state *s)
 {
     const struct source_change *h = source_change_newest(s);
-    return h && next_steps[h->step] ? h : NULL;
+    return h && next_steps[h->step] ? h : nullptr;
 }
 
 const struct source_change *source_change_untold(const struct state *s)
@@ -138,16 +138,16 @@ const struct source_change *source_change_untold(const struct state *s)
         const struct source_change *h = &s->source_changes[i];
         if (h->step < SOURCE_CHANGE_UNDOING) {
             bool present = h->to_port == s->source.port && !strcmp(h->to_host, s->source.host);
-            return h->step >= SOURCE_CHANGE_WRITABLE && present && !h->told ? h : NULL;
+            return h->step >= SOURCE_CHANGE_WRITABLE && present && !h->told ? h : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct source_change *source_change_switchover(const struct state *s)
 {
     const struct source_change *h = source_change_newest(s);
-    return h && h->kind == SOURCE_CHANGE_SWITCHOVER && h->step == SOURCE_CHANGE_BEGUN ? h : NULL;
+    return h && h->kind == SOURCE_CHANGE_SWITCHOVER && h->step == SOURCE_CHANGE_BEGUN ? h : nullptr;
 }
 
 const struct source_change *source_change_unreleased(const struct state *s)
@@ -155,10 +155,10 @@ const struct source_change *source_change_unreleased(const struct state *s)
     for (size_t i = s->n_source_changes;
          i-- && s->source_changes[i].step == SOURCE_CHANGE_UNDONE;) {
         if (s->source_changes[i].kind == SOURCE_CHANGE_SWITCHOVER) {
-            return s->source_changes[i].told ? NULL : &s->source_changes[i];
+            return s->source_changes[i].told ? nullptr : &s->source_changes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool source_change_is_final(const struct source_change *h)
@@ -221,7 +221,7 @@ static const char *source_change_begin_obstacle(const struct state *s,
     if (!server_event_is_legal(servers_status(s, with->to_id).state, ON_CHOSEN)) {
         return "that server cannot be promoted in its present state; see holdfast server list";
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *source_change_obstacle(const struct state *s, const struct entry_source_change *e)
@@ -231,16 +231,16 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
         return source_change_begin_obstacle(s, &e->with);
     }
     if (e->verb == SOURCE_CHANGE_CLEAR_CUTS) {
-        return NULL;
+        return nullptr;
     }
     if (!h) {
         return "unknown change; holdfast history lists them";
     }
     if (e->verb == SOURCE_CHANGE_TOLD && h->step == SOURCE_CHANGE_UNDONE) {
-        return NULL;
+        return nullptr;
     }
     if (e->verb == SOURCE_CHANGE_TOLD || e->verb == SOURCE_CHANGE_CUT) {
-        return source_change_is_final(h) ? NULL : "no other server has become the source";
+        return source_change_is_final(h) ? nullptr : "no other server has become the source";
     }
     if (e->verb == SOURCE_CHANGE_STEP && e->with.runner != h->runner) {
         return "another program has taken this change over; see holdfast history";
@@ -249,7 +249,7 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
         return "this change has ended; see holdfast history";
     }
     if (e->verb == SOURCE_CHANGE_TAKE) {
-        return NULL;
+        return nullptr;
     }
     if (!source_change_step_may_follow(h->step, e->with.step) ||
         (h->step < SOURCE_CHANGE_FINAL && !state_era(s))) {
@@ -258,7 +258,7 @@ const char *source_change_obstacle(const struct state *s, const struct entry_sou
     if (e->with.step == SOURCE_CHANGE_FINAL && state_era(s)->id == h->end.era) {
         return "the cluster does not follow the new source yet";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Makes a server known, and returns its record. A known server keeps its address: the cluster may
@@ -332,10 +332,10 @@ const struct era_end *source_change_earlier_end(const struct state *s)
             break;
         }
         if (h->end.era) {
-            return h->end.server_id != state_era(s)->origin.server_id ? &h->end : NULL;
+            return h->end.server_id != state_era(s)->origin.server_id ? &h->end : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void source_change_close_era(struct state *s, struct source_change *h,

@@ -64,7 +64,7 @@ uint32_t state_level(const struct state *s)
 
 const struct state_era *state_era(const struct state *s)
 {
-    return s->n_eras ? &s->eras[s->n_eras - 1] : NULL;
+    return s->n_eras ? &s->eras[s->n_eras - 1] : nullptr;
 }
 
 uint64_t state_next_era(const struct state *s)
@@ -74,7 +74,7 @@ uint64_t state_next_era(const struct state *s)
 
 const struct state_file *state_file(const struct state *s)
 {
-    return filelist_count(s->files) ? &s->file : NULL;
+    return filelist_count(s->files) ? &s->file : nullptr;
 }
 
 const struct gtid_set *state_head(const struct state *s)
@@ -100,7 +100,7 @@ static size_t state_user_at(const struct state *s, const char *name, const char 
 const struct user_account *state_user(const struct state *s, const char *name, const char *host)
 {
     size_t i = state_user_at(s, name, host);
-    return i < s->n_users ? &s->users[i] : NULL;
+    return i < s->n_users ? &s->users[i] : nullptr;
 }
 
 static size_t state_setting_at(const struct state *s, const char *name)
@@ -115,7 +115,7 @@ static size_t state_setting_at(const struct state *s, const char *name)
 const char *state_setting(const struct state *s, const char *name)
 {
     size_t i = state_setting_at(s, name);
-    return i < s->n_settings ? s->settings[i].value : NULL;
+    return i < s->n_settings ? s->settings[i].value : nullptr;
 }
 
 const struct record_archive *state_archive(const struct state *s)
@@ -175,7 +175,7 @@ static bool state_leaves_no_hole(const struct gtid_set *before, const struct gti
     }
     struct gtid pair, mark;
     size_t at = 0;
-    while (marks && gtid_set_next(before, &at, &pair, NULL)) {
+    while (marks && gtid_set_next(before, &at, &pair, nullptr)) {
         if (gtid_set_last(marks, pair.domain, 0, &mark) && pair.gno > mark.gno &&
             !gtid_set_contains(executed, &pair)) {
             return false;
@@ -240,12 +240,12 @@ static bool state_file_continues(const struct state *s, const struct entry_file 
  * those of the domains that have had no new transaction. NULL: none. */
 static struct gtid_set *state_remaining_marks(const struct state *s)
 {
-    LOCAL_GTIDS(before) = s->file.before ? gtid_set_copy(s->file.before) : NULL;
-    LOCAL_GTIDS(all) = before ? gtid_unlogged_take(before) : NULL;
-    struct gtid_set *stay = NULL;
+    LOCAL_GTIDS(before) = s->file.before ? gtid_set_copy(s->file.before) : nullptr;
+    LOCAL_GTIDS(all) = before ? gtid_unlogged_take(before) : nullptr;
+    struct gtid_set *stay = nullptr;
     struct gtid mark, newest;
     size_t at = 0;
-    while (all && gtid_set_next(all, &at, &mark, NULL)) {
+    while (all && gtid_set_next(all, &at, &mark, nullptr)) {
         if (gtid_set_newest(s->executed, mark.domain, &newest) && newest.gno == mark.gno) {
             gtid_unlogged_mark(&stay, mark.domain, mark.gno);
         }
@@ -268,7 +268,7 @@ static void state_note_deleted_domains(struct state *s, const struct gtid_set *h
     }
     struct gtid pair, last, peak;
     size_t at = 0;
-    while (gtid_set_next(state_logged(s), &at, &pair, NULL)) {
+    while (gtid_set_next(state_logged(s), &at, &pair, nullptr)) {
         if (gtid_set_newest(head, pair.domain, &last) ||
             !gtid_set_newest(s->executed, pair.domain, &last)) {
             continue;
@@ -291,8 +291,8 @@ static void state_take_head(struct state *s, bool new_era, bool marked, struct g
     if (new_era) {
         gtid_set_free(s->logged);
         gtid_set_free(s->peaks);
-        s->peaks = NULL;
-        s->logged = before ? gtid_set_copy(before) : NULL;
+        s->peaks = nullptr;
+        s->logged = before ? gtid_set_copy(before) : nullptr;
     } else if (s->logged && before && gtid_set_flavour(before) == FLAVOUR_MYSQL) {
         int rv = gtid_set_union(s->logged, before);
         CHECK(rv == 0); /* state_head_continues has checked that there is room */
@@ -305,7 +305,7 @@ static void state_take_head(struct state *s, bool new_era, bool marked, struct g
     if (before && !marked && (!s->executed || gtid_set_equal(before, s->executed))) {
         /* the head's state equals file.before, so no second copy is kept */
         gtid_set_free(before);
-        s->head = NULL;
+        s->head = nullptr;
     }
 }
 
@@ -325,7 +325,7 @@ static bool state_hold_unlogged(struct state *s, const struct gtid_set *gtids)
 
 static int state_apply_imported(struct state *s, struct cur *body, struct state_effect *effect)
 {
-    LOCAL_GTIDS(gtids) = NULL;
+    LOCAL_GTIDS(gtids) = nullptr;
     uint64_t era;
     int rv = entry_read_imported(body, &era, &gtids);
     if (rv) {
@@ -336,7 +336,7 @@ static int state_apply_imported(struct state *s, struct cur *body, struct state_
         effect->status = E_CONTRADICTION;
     } else if (!state_file(s)) {
         gtid_set_free(s->imported);
-        s->imported = gtids ? gtid_set_copy(gtids) : NULL;
+        s->imported = gtids ? gtid_set_copy(gtids) : nullptr;
     } else if (gtids && s->executed && !gtid_set_subtract(gtids, s->executed) &&
                state_hold_unlogged(s, gtids)) {
         s->imported = s->imported ? s->imported : gtid_set_new(FLAVOUR_MYSQL);
@@ -352,7 +352,7 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     if (rv) {
         return rv;
     }
-    LOCAL_GTIDS(marks) = f.before ? gtid_unlogged_take(f.before) : NULL;
+    LOCAL_GTIDS(marks) = f.before ? gtid_unlogged_take(f.before) : nullptr;
     if (!state_file_continues(s, &f, marks)) {
         gtid_set_free(f.before);
         effect->status = E_CONTRADICTION;
@@ -367,7 +367,7 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
     if (!state_file(s)) {
         state_hold_unlogged(s, s->imported);
         gtid_set_free(s->imported);
-        s->imported = NULL;
+        s->imported = nullptr;
     }
     if (!new_era) {
         gtid_set_free(marks);
@@ -375,7 +375,7 @@ static int state_apply_file(struct state *s, struct cur *body, struct state_effe
         state_note_deleted_domains(s, f.before, &marks);
     }
     state_take_head(s, new_era, marks, f.before);
-    struct gtid_set *before = s->executed ? gtid_set_copy(s->executed) : NULL;
+    struct gtid_set *before = s->executed ? gtid_set_copy(s->executed) : nullptr;
     gtid_unlogged_add(before, marks);
     state_add_file(s, f.era, f.name, before);
     effect->new_file = &s->file;
@@ -559,7 +559,7 @@ static int state_apply_events(struct state *s, struct cur *body, struct state_ef
         entry_events_free(&e);
         return rv;
     }
-    struct state_file *file = state_file(s) ? &s->file : NULL;
+    struct state_file *file = state_file(s) ? &s->file : nullptr;
     if (rv || !file || file->era != e.era || source_change_has_closed(s, e.era) ||
         strcmp(file->name, e.name) != 0 || file->size != e.offset || e.boundary > e.offset + e.n ||
         (e.boundary != s->boundary && (e.boundary < s->boundary || e.boundary < e.offset))) {
@@ -650,7 +650,7 @@ static struct alarm *state_begin_alarm(struct state *s, const struct alarm *alar
  * next step adds the length of the outage. A source change without a cause raises no alarm. */
 static void state_note_failover(struct state *s, const struct source_change *h)
 {
-    struct alarm *alarm = NULL;
+    struct alarm *alarm = nullptr;
     char to[MEMBER_ADDRESS_SIZE], outage[64] = "";
     uint64_t ms;
     if (h->kind != SOURCE_CHANGE_AUTO || !h->cause[0] || !source_change_is_final(h)) {
@@ -765,7 +765,7 @@ static void print_file_name(const struct state *s, size_t at, char *text, size_t
 static void state_raise_gap(struct state *s, size_t first, size_t last)
 {
     uint64_t now = (s->last_timestamp ? s->last_timestamp : 1) * UINT64_C(1000000);
-    struct alarm *alarm = NULL;
+    struct alarm *alarm = nullptr;
     for (size_t i = 0; i < s->n_alarms; i++) {
         if (s->alarms[i].kind == ALARM_ARCHIVE_GAP && !s->alarms[i].acknowledged) {
             alarm = &s->alarms[i];
@@ -816,7 +816,7 @@ static int state_purge(struct state *s, size_t local, struct state_effect *effec
         return 0;
     }
     effect->purge_kept = (struct filelist_kept){.n = local - first, .lost = local - lost};
-    int rv = filelist_purge(s->files, local, effect->purge_kept, &files, NULL);
+    int rv = filelist_purge(s->files, local, effect->purge_kept, &files, nullptr);
     if (rv) {
         return rv;
     }
@@ -867,7 +867,7 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
     }
     if (record.kind == RECORD_CREDENTIAL) {
         bool is_new = credentials_apply(s, &record);
-        effect->new_credential = is_new ? credentials_find(s, record.credential.address) : NULL;
+        effect->new_credential = is_new ? credentials_find(s, record.credential.address) : nullptr;
         effect->configures = true;
         return 0;
     }
@@ -900,8 +900,8 @@ static int state_apply_reset(struct state *s, struct cur *body, struct state_eff
     s->n_eras = 0;
     state_free_files(s);
     s->files = filelist_new();
-    s->file = (struct state_file){.before = NULL};
-    s->executed = s->logged = s->head = s->peaks = s->imported = NULL;
+    s->file = (struct state_file){.before = nullptr};
+    s->executed = s->logged = s->head = s->peaks = s->imported = nullptr;
     s->boundary = 0;
     s->last_timestamp = 0;
     s->proof = (struct state_proof){};
@@ -925,7 +925,7 @@ const struct alarm *state_alarm(const struct state *s, uint64_t id)
             return &s->alarms[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind)
@@ -935,7 +935,7 @@ const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind
             return &s->alarms[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int state_apply_alarm(struct state *s, struct cur *body, struct state_effect *effect)
@@ -1107,7 +1107,7 @@ static int state_decode_newest(struct state *s, uint64_t size)
     filelist_get(s->files, n - 1, &file);
     s->file = (struct state_file){.era = file.era, .size = size};
     memcpy(s->file.name, file.name, sizeof file.name);
-    return s->boundary > size || filelist_before(s->files, n - 1, &s->file.before, NULL)
+    return s->boundary > size || filelist_before(s->files, n - 1, &s->file.before, nullptr)
                ? E_MALFORMED
                : 0;
 }
@@ -1124,7 +1124,7 @@ static int state_decode_files(struct cur *c, struct state *s)
     uint64_t size = cur_u64(c), n = cur_u64(c);
     const uint8_t *bytes = cur_bytes(c, n);
     struct filelist *files;
-    if (!cur_ok(c) || filelist_load(bytes, (size_t)n, false, &files, NULL)) {
+    if (!cur_ok(c) || filelist_load(bytes, (size_t)n, false, &files, nullptr)) {
         return E_MALFORMED;
     }
     filelist_unref(s->files);

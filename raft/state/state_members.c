@@ -15,7 +15,7 @@ enum { RETIRED_MAX = 1 << 20 };
 void state_members_free(struct state_members *m)
 {
     mem_free(m->retired);
-    m->retired = NULL;
+    m->retired = nullptr;
 }
 
 static size_t state_members_plan_at(const struct state_members *m, uint64_t id)
@@ -30,7 +30,7 @@ static size_t state_members_plan_at(const struct state_members *m, uint64_t id)
 const struct member_plan *state_members_plan(const struct state_members *m, uint64_t id)
 {
     size_t i = state_members_plan_at(m, id);
-    return i < m->n_plans ? &m->plans[i] : NULL;
+    return i < m->n_plans ? &m->plans[i] : nullptr;
 }
 
 const struct member_plan *state_members_expected_at(const struct state_members *m,
@@ -41,7 +41,7 @@ const struct member_plan *state_members_expected_at(const struct state_members *
             return &m->plans[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool state_members_retired(const struct state_members *m, uint64_t id)
@@ -70,7 +70,7 @@ static int state_members_apply_plan(struct state_members *m, const struct entry_
     size_t at = state_members_plan_at(m, e->id);
     bool gone = e->goal == MEMBER_GONE, retired = state_members_retired(m, e->id);
     if (at == MEMBER_PLANS_MAX || !e->id || (retired && !gone) || (gone && e->fresh) ||
-        m->n_retired == RETIRED_MAX || (e->fresh && state_members_check_counter(m, NULL))) {
+        m->n_retired == RETIRED_MAX || (e->fresh && state_members_check_counter(m, nullptr))) {
         return E_CONTRADICTION;
     }
     if (gone && !retired) {

@@ -58,7 +58,7 @@ static bool wal_spare_fits_stamps(struct wal *wal)
 {
     struct wal_header header;
     size_t got;
-    if (env_pread(wal->file, wal->block, ENV_BLOCK, 0, &got, NULL) || got != ENV_BLOCK) {
+    if (env_pread(wal->file, wal->block, ENV_BLOCK, 0, &got, nullptr) || got != ENV_BLOCK) {
         return false;
     }
     return wal_header_get(wal->block, got, &header)
@@ -106,7 +106,7 @@ void wal_spare_run(struct wal_spare *spare)
     CHECK(chunk);
     spare->rv = wal_make_spare(spare->env, spare->path, chunk, &spare->em);
     if (spare->rv) { /* an incomplete file is useless, and the log may need its disk space */
-        (void)env_unlink(spare->env, spare->path, NULL);
+        (void)env_unlink(spare->env, spare->path, nullptr);
     }
     free(chunk);
 }
@@ -156,7 +156,7 @@ static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
         rv = wal_open_file(wal, path, em);
         if (!rv && !wal_spare_fits_stamps(wal)) {
             env_close(wal->file);
-            wal->file = NULL;
+            wal->file = nullptr;
             rv = env_unlink(wal->env, path, em);
             rv = rv ? rv : E_NOTFOUND;
         }
@@ -177,7 +177,7 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
     char name[WAL_NAME_MAX], from[WAL_PATH_MAX], to[WAL_PATH_MAX];
     uint64_t epoch = wal->n_segments ? wal->segments[wal->n_segments - 1].epoch + 1 : 1;
     env_close(wal->file);
-    wal->file = NULL;
+    wal->file = nullptr;
     int rv = wal_open_spare(wal, name, em);
     if (rv) {
         return rv;
@@ -187,7 +187,7 @@ static int wal_roll(struct wal *wal, struct errmsg *em)
     wal->chain = wal_header_put(wal->block, &header);
     rv = env_pwrite(wal->file, wal->block, ENV_BLOCK, 0, em);
     env_close(wal->file);
-    wal->file = NULL;
+    wal->file = nullptr;
     wal_path(wal, name, from, sizeof from);
     wal_segment_path(wal, epoch, to, sizeof to);
     rv = rv ? rv : env_rename(wal->env, from, to, em);

@@ -38,7 +38,7 @@ static void wal_list_segment(void *arg, const char *name)
 {
     struct wal_listing *l = arg;
     char own[WAL_NAME_MAX];
-    uint64_t epoch = strncmp(name, "wal-", 4) ? 0 : strtoull(name + 4, NULL, 16);
+    uint64_t epoch = strncmp(name, "wal-", 4) ? 0 : strtoull(name + 4, nullptr, 16);
     snprintf(own, sizeof own, "wal-%016llx", (unsigned long long)epoch);
     if (!strcmp(name, own)) {
         l->epochs = mem_grow(l->epochs, l->n + 1, sizeof *l->epochs);
@@ -59,7 +59,7 @@ static void wal_check_spare(void *arg, const char *name)
         return;
     }
     /* the next spare file must get a higher number */
-    uint64_t number = strtoull(name + 6, NULL, 10);
+    uint64_t number = strtoull(name + 6, nullptr, 10);
     wal->next_spare = number >= wal->next_spare ? number + 1 : wal->next_spare;
     wal_path(wal, name, path, sizeof path);
     if (!env_open(wal->env, path, ENV_READ, &file, &em)) {
@@ -108,7 +108,7 @@ static bool wal_take_record(struct wal_found *found, const struct wal_head *head
                                                      .term = head->term,
                                                      .type = head->type,
                                                      .data = head->len ? mem_dup(data, head->len)
-                                                                       : NULL,
+                                                                       : nullptr,
                                                      .len = head->len};
     return true;
 }
@@ -406,7 +406,7 @@ int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
     int rv = env_sync_dir(wal->env, wal->dir, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_list_segment, &l, em);
     rv = rv ? rv : env_list_dir(wal->env, wal->dir, wal_check_spare, wal, em);
-    s.bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : NULL;
+    s.bytes = l.n ? aligned_alloc(ENV_BLOCK, WAL_SEGMENT) : nullptr;
     s.stamps = mem_array(WAL_SEGMENT / WAL_SECTOR, sizeof *s.stamps);
     CHECK(!l.n || s.bytes);
     /* the names are zero-padded and listed in ascending order, so the epochs ascend, too */

@@ -64,7 +64,7 @@ static void connect_pair(int ends[2])
                 "listen");
     ends[0] = socket(AF_INET, SOCK_STREAM, 0);
     exit_unless(!connect(ends[0], (struct sockaddr *)&a, n), "connect");
-    ends[1] = accept(listener, NULL, NULL);
+    ends[1] = accept(listener, nullptr, nullptr);
     exit_unless(ends[1] >= 0, "accept");
     close(listener);
     for (int i = 0; i < 2; i++) {
@@ -151,7 +151,7 @@ static int compare_doubles(const void *a, const void *b)
 
 int main(int argc, char **argv)
 {
-    int rounds = argc > 1 ? (int)strtol(argv[1], NULL, 10) : 4000;
+    int rounds = argc > 1 ? (int)strtol(argv[1], nullptr, 10) : 4000;
     const char *dir = argc > 2 ? argv[2] : getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp";
     int links[PEERS + 1][2]; /* the last one connects source and leader */
     exit_unless(rounds > 0, "usage: ack_floor [ROUNDS [DIRECTORY]]");

@@ -105,7 +105,7 @@ static void stop_when_done(void *arg)
 
 static void wait_for_store(void)
 {
-    store_drain(store, stop_when_done, NULL);
+    store_drain(store, stop_when_done, nullptr);
     env_uv_run(env);
 }
 
@@ -130,7 +130,7 @@ static void put_state(struct gtid_set *set, uint64_t n)
     if (n > 0) {
         buf_printf(&text, UUID ":1-%llu", (unsigned long long)n);
     }
-    CHECK(gtid_set_parse(set, buf_cstr(&text), text.len - (n == 0), NULL) == 0);
+    CHECK(gtid_set_parse(set, buf_cstr(&text), text.len - (n == 0), nullptr) == 0);
     buf_free(&text);
 }
 
@@ -156,8 +156,8 @@ static uint64_t put_file(unsigned number, uint64_t size)
         }
         CHECK(!bytes.err && !txns.err);
         struct store_txns list = {.list = cur_of(txns.data, txns.len), .next = next_txn};
-        store_write(store, ++raft_index, at, bytes.data, bytes.len, at + bytes.len, &list, NULL,
-                    NULL);
+        store_write(store, ++raft_index, at, bytes.data, bytes.len, at + bytes.len, &list, nullptr,
+                    nullptr);
         wait_for_store();
         at += bytes.len;
         buf_reset(&bytes);
@@ -193,8 +193,8 @@ static double open_store(const char *dir, const struct store_options *options)
 
 static void close_store(void)
 {
-    store_checkpoint(store, raft_index, NULL, NULL);
-    store_close(store, stop_when_done, NULL);
+    store_checkpoint(store, raft_index, nullptr, nullptr);
+    store_close(store, stop_when_done, nullptr);
     env_uv_run(env);
 }
 
@@ -265,14 +265,14 @@ static unsigned long resident_kib(void)
 static void measure_large_file(const char *dir, uint64_t mib)
 {
     struct store_options walk = {.index_step = 1u << 31, .walk_max = UINT64_MAX};
-    open_store(dir, NULL);
+    open_store(dir, nullptr);
     uint64_t began = env_now(env), end = put_file(1, mib << 20);
     double s = (double)(env_now(env) - began) / (double)ENV_S;
     printf("%llu MiB, %llu transactions, written with index at %.0f MiB/s\n",
            (unsigned long long)mib, (unsigned long long)gno, (double)mib / s);
     measure_starts("GTID start near the end", end);
     close_store();
-    printf("start of the store, index there  %.3f ms\n", open_store(dir, NULL));
+    printf("start of the store, index there  %.3f ms\n", open_store(dir, nullptr));
     close_store();
     printf("start of the store, index lost   %.3f ms\n", open_store(dir, &walk));
     measure_starts("the same by a walk", end);
@@ -284,9 +284,9 @@ static int measure_one_start(const char *dir, const char *n)
 {
     env = env_uv_main(ENV_WARN);
     CHECK(env);
-    gno = strtoull(n, NULL, 10);
+    gno = strtoull(n, nullptr, 10);
     unsigned long before = resident_kib();
-    double ms = open_store(dir, NULL);
+    double ms = open_store(dir, nullptr);
     unsigned long after = resident_kib();
     store_subscribe(store, &sub, env, stop_when_changed);
     env_uv_run(env);
@@ -295,7 +295,7 @@ static int measure_one_start(const char *dir, const char *n)
     env_uv_run(env);
     close_store();
     for (unsigned i = 0; i < 9; i++) {
-        ms = open_store(dir, NULL);
+        ms = open_store(dir, nullptr);
         best = ms < best ? ms : best;
         close_store();
     }
@@ -313,7 +313,7 @@ static void start_in_new_process(const char *self, const char *dir, unsigned fil
     snprintf(n, sizeof n, "%u", files);
     pid_t pid = fork();
     if (pid == 0) {
-        execl(self, self, "open", dir, n, (char *)NULL);
+        execl(self, self, "open", dir, n, (char *)nullptr);
         _exit(127);
     }
     int status;
@@ -323,20 +323,20 @@ static void start_in_new_process(const char *self, const char *dir, unsigned fil
 static void measure_many_files(const char *self, const char *dir, unsigned files)
 {
     gno = raft_index = 0;
-    open_store(dir, NULL);
+    open_store(dir, nullptr);
     uint64_t last = env_now(env);
     for (unsigned i = 1, next = 10; i <= files; i++) {
         put_file(i, 600);
         if (i == next || i == files) {
             uint64_t now = env_now(env);
-            store_checkpoint(store, raft_index, stop_when_done, NULL);
+            store_checkpoint(store, raft_index, stop_when_done, nullptr);
             env_uv_run(env);
             printf("%8u files  %.3f ms to make one  checkpoint %.3f ms\n", i,
                    (double)(now - last) / (double)ENV_MS / i,
                    (double)(env_now(env) - now) / (double)ENV_MS);
             close_store();
             start_in_new_process(self, dir, i);
-            open_store(dir, NULL);
+            open_store(dir, nullptr);
             next *= i < 1000 ? 100 : 10;
             last = env_now(env);
         }
@@ -355,13 +355,13 @@ static int remove_path(const char *path, const struct stat *st, int flag, struct
 int main(int argc, char **argv)
 {
     const char *tmp = getenv("TMPDIR");
-    uint64_t mib = argc > 1 ? strtoull(argv[1], NULL, 10) : 512;
-    unsigned files = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : 10000;
+    uint64_t mib = argc > 1 ? strtoull(argv[1], nullptr, 10) : 512;
+    unsigned files = argc > 2 ? (unsigned)strtoul(argv[2], nullptr, 10) : 10000;
     char *dirs[2];
     if (argc == 4 && !strcmp(argv[1], "open")) {
         return measure_one_start(argv[2], argv[3]);
     }
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     env = env_uv_main(ENV_WARN);
     CHECK(env);
     for (unsigned i = 0; i < 2; i++) {

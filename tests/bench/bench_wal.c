@@ -247,9 +247,9 @@ static struct wal *open_wal_in(const char *dir, const char *name)
 int main(int argc, char **argv)
 {
     const char *tmp = argc > 2 ? argv[2] : getenv("TMPDIR");
-    size_t n = argc > 1 ? strtoull(argv[1], NULL, 10) : 4000;
+    size_t n = argc > 1 ? strtoull(argv[1], nullptr, 10) : 4000;
     char *dir = mem_printf("%s/bench_wal.XXXXXX", tmp ? tmp : "/tmp");
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     loop = env_uv_main(ENV_WARN);
     CHECK(loop && n > 1);
     if (!mkdtemp(dir)) {

@@ -31,7 +31,7 @@ int main(int argc, char **argv)
     long due[CLIENTS], begin = now_ms();
     bool waits[CLIENTS] = {false};
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    to.sin_port = htons((uint16_t)strtoul(argc > 1 ? argv[1] : "", NULL, 10));
+    to.sin_port = htons((uint16_t)strtoul(argc > 1 ? argv[1] : "", nullptr, 10));
     for (int i = 0; i < CLIENTS; i++) {
         fds[i] = (struct pollfd){.fd = socket(AF_INET, SOCK_STREAM, 0), .events = POLLIN};
         if (connect(fds[i].fd, (struct sockaddr *)&to, sizeof to)) {

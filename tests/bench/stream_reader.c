@@ -97,8 +97,8 @@ static uint64_t read_encrypted(int fd, struct wire *w)
     uint64_t all = 0;
     for (;;) {
         ssize_t n = recv(fd, block, sizeof block, 0);
-        exit_unless(n > 0 && wire_feed(w, block, (size_t)n, NULL) == 0, "read the stream");
-        while (wire_next(w, &p, NULL) > 0) {
+        exit_unless(n > 0 && wire_feed(w, block, (size_t)n, nullptr) == 0, "read the stream");
+        while (wire_next(w, &p, nullptr) > 0) {
             all += p.len + 4;
             if (p.data[0] == 0xfe && p.len < 16) {
                 return all;
@@ -135,7 +135,7 @@ static void run_replica(char **argv, uint32_t id, bool gtid, bool tls, int ready
     struct wire *w = wire_new(64 << 20);
     if (tls) {
         opts.tls_mode = TLS_REQUIRED;
-        opts.tls = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){.ca = NULL}, NULL);
+        opts.tls = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){.ca = nullptr}, nullptr);
     }
     exit_unless(fd >= 0 && raw_log_in(fd, w, &opts), "log in");
     run_statement(fd, w, set_checksum);
@@ -158,7 +158,7 @@ static void run_copy(uint64_t size, int ready, int go, uint64_t *bytes)
                     !getsockname(listener, (struct sockaddr *)&at, &n),
                 "listen");
     snprintf(port, sizeof port, "%u", (unsigned)ntohs(at.sin_port));
-    int to = raw_dial(port), from = accept(listener, NULL, NULL);
+    int to = raw_dial(port), from = accept(listener, nullptr, nullptr);
     exit_unless(to >= 0 && from >= 0, "connect to itself");
     exit_unless(write(ready, &c, 1) == 1 && read(go, &c, 1) == 0, "wait for the others");
     if (fork() == 0) {
@@ -197,7 +197,7 @@ static void await_text(int fd, const char *text)
         ssize_t got = recv(fd, block + kept, sizeof block - kept, 0);
         exit_unless(got > 0, "read the stream");
         kept += (size_t)got;
-        bool there = memmem(block, kept, text, n) != NULL;
+        bool there = memmem(block, kept, text, n) != nullptr;
         size_t keep = kept < n ? kept : n;
         memmove(block, block + kept - keep, keep);
         kept = keep;
@@ -214,7 +214,7 @@ static int measure_lag(char **argv)
     struct client_auth_opts opts = {
         .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
     struct binlog_dump d = {.server_id = 899999, .pos = 4};
-    size_t n = strtoul(argv[6], NULL, 10);
+    size_t n = strtoul(argv[6], nullptr, 10);
     int replica = raw_dial(argv[2]), source = raw_dial(argv[5]);
     struct wire *w = wire_new(1 << 20), *to = wire_new(1 << 20);
     exit_unless(n > 0 && n <= MOST && replica >= 0 && source >= 0 &&
@@ -244,11 +244,11 @@ static int hold_replicas(char **argv, bool tls)
     enum { QUIET_MS = 1000 };
     struct client_auth_opts opts = {
         .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
-    size_t n = strtoul(argv[5], NULL, 10);
+    size_t n = strtoul(argv[5], nullptr, 10);
     struct pollfd *fds = mem_array(n, sizeof *fds);
     if (tls) {
         opts.tls_mode = TLS_REQUIRED;
-        opts.tls = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){.ca = NULL}, NULL);
+        opts.tls = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){.ca = nullptr}, nullptr);
     }
     for (size_t i = 0; i < n; i++) {
         struct binlog_dump d = {.server_id = 800000 + (uint32_t)i, .pos = 4};
@@ -314,11 +314,11 @@ int main(int argc, char **argv)
     if (argc > 5 && !strcmp(argv[1], "hold")) {
         return hold_replicas(argv, has_word(argc, argv, "tls"));
     }
-    uint64_t size = strtoull(argv[2], NULL, 10), all = 0;
-    long n = strtol(argv[copy ? 3 : 4], NULL, 10);
+    uint64_t size = strtoull(argv[2], nullptr, 10), all = 0;
+    long n = strtol(argv[copy ? 3 : 4], nullptr, 10);
     int ready[2], go[2], status;
     char c;
-    uint64_t *bytes = mmap(NULL, REPLICAS_MAX * sizeof *bytes, PROT_READ | PROT_WRITE,
+    uint64_t *bytes = mmap(nullptr, REPLICAS_MAX * sizeof *bytes, PROT_READ | PROT_WRITE,
                            MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     exit_unless(n > 0 && n <= REPLICAS_MAX && bytes != MAP_FAILED && !pipe(ready) && !pipe(go),
                 "begin");

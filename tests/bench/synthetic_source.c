@@ -91,7 +91,7 @@ static void make_previous_gtids(uint64_t file, struct buf *e)
     if (file) {
         snprintf(text, sizeof text, SAMPLE_UUID ":1-%" PRIu64, file * server.in_file);
     }
-    need(!gtid_set_parse(set, text, strlen(text), NULL), "make a GTID set");
+    need(!gtid_set_parse(set, text, strlen(text), nullptr), "make a GTID set");
     sample_begin_event(&server.sample, EVENT_PREVIOUS_GTIDS, EVENT_FLAG_IGNORABLE, e);
     gtid_set_encode(set, e);
 }
@@ -107,7 +107,7 @@ static uint64_t head_size(uint64_t file)
 static uint64_t file_of_name(const char *name)
 {
     const char *dot = strrchr(name, '.');
-    return dot ? strtoull(dot + 1, NULL, 10) - 1 : 0;
+    return dot ? strtoull(dot + 1, nullptr, 10) - 1 : 0;
 }
 
 static uint64_t transactions_before(uint64_t file, uint64_t position)
@@ -153,7 +153,7 @@ static int64_t commit_due(int64_t now)
     load.backlog = committed - acked > load.backlog ? committed - acked : load.backlog;
     need(committed / server.in_file + 1 < FILES_MAX, "make more files");
     for (uint64_t file = committed / server.in_file; !server.times[file]; file--) {
-        server.times[file] = (uint32_t)time(NULL);
+        server.times[file] = (uint32_t)time(nullptr);
     }
     bool is_over = has_free_client() && due_at(committed) >= end;
     if (is_over && acked == committed) {
@@ -290,7 +290,7 @@ static void enter_file(struct session *s, uint64_t position)
     const uint8_t *format = server.sample.bytes.data + EVENT_MAGIC_SIZE;
     buf_reset(&e);
     (void)event_build_format(&e, format, event_size(format),
-                             EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0, NULL);
+                             EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0, nullptr);
     stream_put_event(s->wire, s->semi_sync, false, e.data, e.len);
     s->next = transactions_before(s->file, position);
     s->position = head_size(s->file) + bytes_of(s->next - s->file * server.in_file);
@@ -337,14 +337,15 @@ static bool read_acks(struct session *s, int64_t wait_ns)
     struct pollfd in = {.fd = s->fd, .events = POLLIN};
     struct timespec limit = {0, wait_ns > 0 ? wait_ns : 0};
     uint8_t bytes[16384];
-    if (ppoll(&in, 1, &limit, NULL) <= 0) {
+    if (ppoll(&in, 1, &limit, nullptr) <= 0) {
         return true;
     }
     ssize_t n = recv(s->fd, bytes, sizeof bytes, 0);
-    bool is_open = n > 0 && !wire_feed(s->wire, bytes, (size_t)n, NULL);
+    bool is_open = n > 0 && !wire_feed(s->wire, bytes, (size_t)n, nullptr);
     struct packet p;
     struct semisync_ack ack;
-    while (is_open && wire_next(s->wire, &p, NULL) > 0 && !semisync_ack_parse(&p, &ack, NULL)) {
+    while (is_open && wire_next(s->wire, &p, nullptr) > 0 &&
+           !semisync_ack_parse(&p, &ack, nullptr)) {
         pthread_mutex_lock(&lock);
         take_ack(ack.file, ack.pos);
         pthread_mutex_unlock(&lock);
@@ -424,7 +425,7 @@ static void answer_query(struct session *s, const char *sql)
         LOCAL_STR(crc) = mem_printf("%" PRIu32, checksum_of(file_of_name(sql)));
         put_value(s, crc);
     } else {
-        put_err(s->wire, 1193, NULL, "the synthetic source has no answer to that");
+        put_err(s->wire, 1193, nullptr, "the synthetic source has no answer to that");
     }
 }
 
@@ -445,7 +446,7 @@ static bool log_in(struct session *s)
     struct packet p;
     int rv = server_auth_start(auth, s->wire);
     while (raw_push(s->fd, s->wire) && rv == SERVER_AUTH_MORE && raw_pull(s->fd, s->wire, &p)) {
-        rv = server_auth_packet(auth, s->wire, &p, NULL);
+        rv = server_auth_packet(auth, s->wire, &p, nullptr);
     }
     s->caps = server_auth_result(auth)->caps;
     server_auth_free(auth);
@@ -463,10 +464,10 @@ static void *run_session(void *arg)
         wire_seq_reset(s->wire);
         if (!raw_pull(s->fd, s->wire, &p) || packet_kind(&p) == COM_QUIT) {
             is_open = false;
-        } else if (packet_kind(&p) == COM_QUERY && !command_query(&p, s->caps, &sql, &n, NULL)) {
+        } else if (packet_kind(&p) == COM_QUERY && !command_query(&p, s->caps, &sql, &n, nullptr)) {
             LOCAL_STR(text) = mem_printf("%.*s", (int)n, sql);
             answer_query(s, text);
-        } else if (packet_kind(&p) == COM_BINLOG_DUMP && !command_binlog_dump(&p, &dump, NULL)) {
+        } else if (packet_kind(&p) == COM_BINLOG_DUMP && !command_binlog_dump(&p, &dump, nullptr)) {
             run_dump(s, &dump);
             is_open = false;
         } else {
@@ -478,31 +479,31 @@ static void *run_session(void *arg)
     wire_free(s->wire);
     buf_free(&s->event);
     mem_free(s);
-    return NULL;
+    return nullptr;
 }
 
 static void start_thread(void *(*run)(void *arg), void *arg)
 {
     pthread_t thread;
-    need(!pthread_create(&thread, NULL, run, arg) && !pthread_detach(thread), "start a thread");
+    need(!pthread_create(&thread, nullptr, run, arg) && !pthread_detach(thread), "start a thread");
 }
 
 static void *run_listener(void *port)
 {
     struct sockaddr_in at = {.sin_family = AF_INET,
-                             .sin_port = htons((uint16_t)strtol(port, NULL, 10)),
+                             .sin_port = htons((uint16_t)strtol(port, nullptr, 10)),
                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int one = 1, listener = socket(AF_INET, SOCK_STREAM, 0);
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
     setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     need(!bind(listener, (struct sockaddr *)&at, sizeof at) && !listen(listener, 64), "listen");
     for (;;) {
-        int fd = accept(listener, NULL, NULL);
+        int fd = accept(listener, nullptr, nullptr);
         need(fd >= 0, "accept a connection");
         start_thread(run_session, MEM_NEW(struct session, .fd = fd, .wire = wire_new(1 << 20),
                                           .event.max = SAMPLE_MAX));
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- the start ---- */
@@ -513,7 +514,7 @@ static void take_sample(const char *path, uint64_t file_bytes)
     struct event_format format;
     *sample = sample_read(path);
     const uint8_t *head = sample->bytes.data + EVENT_MAGIC_SIZE;
-    need(sample->end && !event_format_read(head, event_size(head), &format, NULL),
+    need(sample->end && !event_format_read(head, event_size(head), &format, nullptr),
          "read the sample");
     snprintf(server.version, sizeof server.version, "%s", format.version);
     server.starts = mem_array(sample->end / EVENT_HEADER_SIZE, sizeof *server.starts);
@@ -525,8 +526,8 @@ static void take_sample(const char *path, uint64_t file_bytes)
         }
     }
     server.in_file = (file_bytes / (sample->end - sample->first) + 1) * server.in_sample;
-    server.times[0] = (uint32_t)time(NULL);
-    need(!gtid_parse(&server.gtid, FLAVOUR_MYSQL, SAMPLE_UUID ":1", NULL), "read a GTID");
+    server.times[0] = (uint32_t)time(nullptr);
+    need(!gtid_parse(&server.gtid, FLAVOUR_MYSQL, SAMPLE_UUID ":1", nullptr), "read a GTID");
 }
 
 int main(int argc, char **argv)
@@ -536,11 +537,11 @@ int main(int argc, char **argv)
     certificate = read_file(argv[3]);
     key = read_file(argv[4]);
     server.tls = tls_server_ctx(
-        &(struct tls_files){.cert = buf_cstr(&certificate), .key = buf_cstr(&key)}, NULL);
+        &(struct tls_files){.cert = buf_cstr(&certificate), .key = buf_cstr(&key)}, nullptr);
     need(server.tls, "use the certificate");
     account_secret_set(&server.secret, argv[2], strlen(argv[2]));
-    take_sample(argv[5], strtoull(argv[6], NULL, 10));
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    take_sample(argv[5], strtoull(argv[6], nullptr, 10));
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     prctl(PR_SET_TIMERSLACK, 1); /* a late timer would count against the receiver */
     start_thread(run_listener, argv[1]);
     uint64_t clients, rate;

@@ -63,7 +63,7 @@ static int forge_backup(struct archive *a, const char *id, const char *new_id, s
     if (settings) {
         snprintf(m.settings, sizeof m.settings, "%s", settings);
     }
-    m.method = method ? (enum backup_method)strtoul(method, NULL, 10) : m.method;
+    m.method = method ? (enum backup_method)strtoul(method, nullptr, 10) : m.method;
     rv = rv || !gtids ? rv : gtid_set_parse(m.gtids, gtids, strlen(gtids), em);
     return rv ? rv : backup_put_manifest(a, &m, em);
 }
@@ -96,7 +96,7 @@ int main(int argc, char **argv)
         return 2;
     }
     for (int i = 3; i < argc; i++) {
-        numbers[i - 3] = strtoull(argv[i], NULL, 10);
+        numbers[i - 3] = strtoull(argv[i], nullptr, 10);
     }
     struct archive_access access = {argv[1], getenv("CREDENTIALS_FILE"), getenv("CA_FILE"),
                                     .key_file = getenv("KEY_FILE")};
@@ -105,7 +105,7 @@ int main(int argc, char **argv)
     bool forges = argc == 6 && !strcmp(argv[2], "forge");
     int rv = archive_open(&access, forges ? argv[3] : "made", &a, &em);
     if (!rv && getenv("RATE")) {
-        remote_limit(archive_remote(a), strtoull(getenv("RATE"), NULL, 10));
+        remote_limit(archive_remote(a), strtoull(getenv("RATE"), nullptr, 10));
     }
     rv = rv ? rv : archive_create(a, &em);
     rv = rv       ? rv

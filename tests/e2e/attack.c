@@ -46,7 +46,7 @@ static _Atomic unsigned long made, struck; /* connections; attacks that could do
 static bool is_over(void)
 {
     enum { PATIENCE_S = 30 };
-    time_t now = time(NULL);
+    time_t now = time(nullptr);
     return now >= end && (struck || now >= end + PATIENCE_S);
 }
 
@@ -247,7 +247,7 @@ static void *attacker(void *arg)
             close(fd);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Keeps `n` connections open in one thread. They are many more than the threads that a process can
@@ -287,8 +287,8 @@ int main(int argc, char **argv)
         return 2;
     }
     kind = argv[1];
-    size_t n = (size_t)strtol(argv[2], NULL, 10);
-    end = time(NULL) + strtol(argv[3], NULL, 10);
+    size_t n = (size_t)strtol(argv[2], nullptr, 10);
+    end = time(nullptr) + strtol(argv[3], nullptr, 10);
     user = argv[4];
     password = argv[5];
     ports = argv + 6;
@@ -302,13 +302,13 @@ int main(int argc, char **argv)
     } else if (!strcmp(kind, "dumps")) {
         make_gtids();
     }
-    end = time(NULL) + strtol(argv[3], NULL, 10);
+    end = time(nullptr) + strtol(argv[3], nullptr, 10);
     if (!strcmp(kind, "silent") || !strcmp(kind, "login")) {
         crowd(n);
     } else {
         pthread_t thread;
         for (size_t i = 0; i < n; i++) {
-            if (pthread_create(&thread, NULL, attacker, (void *)i)) {
+            if (pthread_create(&thread, nullptr, attacker, (void *)i)) {
                 perror("thread");
                 return 2;
             }

@@ -103,7 +103,7 @@ int main(int argc, char **argv)
         int64_t wait = first ? first->due - now_ns() : 0;
         wait = wait > 0 ? wait : 0;
         struct timespec limit = {wait / 1000000000, wait % 1000000000};
-        ppoll(ends, 2, first ? &limit : NULL, NULL);
+        ppoll(ends, 2, first ? &limit : nullptr, nullptr);
         take_packets(ends[0].fd, ends[1].fd, delay_ns);
         take_packets(ends[1].fd, ends[0].fd, delay_ns);
         deliver_packets();

@@ -83,10 +83,10 @@ int main(int argc, char **argv)
 
     char path[4096];
     snprintf(path, sizeof path, "%s/mysql-bin.index", argv[2]);
-    unsigned kept = argc == 7 ? (unsigned)strtoul(argv[6], NULL, 10) : 0;
+    unsigned kept = argc == 7 ? (unsigned)strtoul(argv[6], nullptr, 10) : 0;
     FILE *index = fopen(path, kept ? "a" : "w");
     need(index, "create the index");
-    for (unsigned n = kept + 1, files = kept + (unsigned)strtoul(argv[3], NULL, 10); n <= files;
+    for (unsigned n = kept + 1, files = kept + (unsigned)strtoul(argv[3], nullptr, 10); n <= files;
          n++) {
         snprintf(path, sizeof path, "%s/mysql-bin.%06u", argv[2], n);
         fprintf(index, "%s\n", path);
@@ -94,7 +94,7 @@ int main(int argc, char **argv)
         need(w.out, "create a file");
         static char pending[1 << 20];
         setvbuf(w.out, pending, _IOFBF, sizeof pending);
-        write_file(&w, executed, strtoull(argv[4], NULL, 10));
+        write_file(&w, executed, strtoull(argv[4], nullptr, 10));
         if (n < files) {
             sample_rotate_event(&w.sample, n + 1, &w.event);
         } else {

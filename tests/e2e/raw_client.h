@@ -15,7 +15,7 @@
 static inline int raw_dial(const char *port)
 {
     struct sockaddr_in to = {.sin_family = AF_INET,
-                             .sin_port = htons((uint16_t)strtol(port, NULL, 10)),
+                             .sin_port = htons((uint16_t)strtol(port, nullptr, 10)),
                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd >= 0 && connect(fd, (const struct sockaddr *)&to, sizeof to)) {
@@ -43,10 +43,10 @@ static inline bool raw_push(int fd, struct wire *w)
 static inline bool raw_pull(int fd, struct wire *w, struct packet *p)
 {
     uint8_t bytes[16384];
-    while (wire_next(w, p, NULL) <= 0) {
+    while (wire_next(w, p, nullptr) <= 0) {
         ssize_t n = recv(fd, bytes, sizeof bytes, 0);
         /* TLS may have an answer to send */
-        if (n <= 0 || wire_feed(w, bytes, (size_t)n, NULL) || !raw_push(fd, w)) {
+        if (n <= 0 || wire_feed(w, bytes, (size_t)n, nullptr) || !raw_push(fd, w)) {
             return false;
         }
     }
@@ -59,7 +59,7 @@ static inline bool raw_log_in(int fd, struct wire *w, const struct client_auth_o
     struct packet p;
     int rv = CLIENT_AUTH_MORE;
     while (rv == CLIENT_AUTH_MORE && raw_pull(fd, w, &p)) {
-        rv = client_auth_packet(a, w, &p, NULL);
+        rv = client_auth_packet(a, w, &p, nullptr);
         rv = raw_push(fd, w) ? rv : E_CLOSED;
     }
     client_auth_free(a);

@@ -10,13 +10,13 @@
 
 enum { CONTENT_MAX = 4 << 20 }; /* bytes */
 
-static const struct cipher CIPHERS[] = {{{}, "", NULL}, {{1}, "id", NULL}};
+static const struct cipher CIPHERS[] = {{{}, "", nullptr}, {{1}, "id", nullptr}};
 
 static int read_object(const struct cipher *cipher, struct span object, struct buf *content)
 {
     LOCAL_BUF(record, CONTENT_MAX);
     uint8_t *exact = fuzz_exact(object.data, object.len);
-    int rv = object_read(cipher, "a", (struct span){exact, object.len}, content, &record, NULL);
+    int rv = object_read(cipher, "a", (struct span){exact, object.len}, content, &record, nullptr);
     free(exact);
     return rv;
 }
@@ -33,7 +33,7 @@ static void fuzz_object(const struct cipher *cipher, struct cur *in)
     struct span all = {object.data, object.len};
     MUST(read_object(cipher, all, &back) == 0 && back.len == content.len);
     MUST(!back.len || memcmp(back.data, content.data, back.len) == 0);
-    MUST(object_read_label(cipher, "a", all, &label, NULL) == 0);
+    MUST(object_read_label(cipher, "a", all, &label, nullptr) == 0);
 
     size_t frames = (size_t)object_offset(&label, label.count);
     uint8_t *hashed = object.data + frames + 8;
@@ -73,11 +73,11 @@ static void fuzz_description(struct span bytes)
     struct archive_file file, again;
     LOCAL_BUF(out, CONTENT_MAX);
     fuzz_manifest(bytes);
-    if (description_decode(bytes, &file, NULL)) {
+    if (description_decode(bytes, &file, nullptr)) {
         return;
     }
     description_encode(&file, &out);
-    MUST(description_decode((struct span){out.data, out.len}, &again, NULL) == 0);
+    MUST(description_decode((struct span){out.data, out.len}, &again, nullptr) == 0);
     MUST(again.size == file.size && (!file.after || gtid_set_equal(file.after, again.after)));
     description_print(&file, &out);
     archive_file_free(&file);
@@ -89,7 +89,7 @@ static void fuzz_names(struct span bytes)
     LOCAL_STR(text) = mem_printf("%.*s", (int)bytes.len, (const char *)bytes.data);
     struct s3_url url;
     struct layout_object object = {LAYOUT_PIECE, {.era = 1}, 0, 1}, back;
-    s3_url_parse(text, &url, NULL);
+    s3_url_parse(text, &url, nullptr);
     MUST(!layout_parse("c", text, &back) || layout_name_ok(back.name.file));
     snprintf(object.name.file, sizeof object.name.file, "%s", text);
     if (layout_name_ok(object.name.file)) {
@@ -166,11 +166,11 @@ static void put_files(struct archive *a)
             .name = NAMES[i], .size = bytes.len, .first_time = FILES - i, .last_time = FILES};
         file.previous = i % 2 ? NAMES[i - 1] : file.previous;
         if (i + 1 < FILES) {
-            MUST(!archive_put_segment(a, &file.name, 0, bytes, NULL));
-            MUST(!archive_put_index(a, &file.name, bytes, NULL));
-            MUST(!archive_put_closed(a, &file, NULL));
+            MUST(!archive_put_segment(a, &file.name, 0, bytes, nullptr));
+            MUST(!archive_put_index(a, &file.name, bytes, nullptr));
+            MUST(!archive_put_closed(a, &file, nullptr));
         } else {
-            MUST(!archive_put_piece(a, &file, bytes, NULL));
+            MUST(!archive_put_piece(a, &file, bytes, nullptr));
         }
     }
 }
@@ -178,7 +178,7 @@ static void put_files(struct archive *a)
 /* Adds arbitrary bytes, a copy of another object, or a valid object without the right key. */
 static void put_forgery(struct cur *in)
 {
-    static const struct cipher guessed = {{2}, "id", NULL};
+    static const struct cipher guessed = {{2}, "id", nullptr};
     struct layout_object object = {.kind = cur_u8(in) % LAYOUT_KINDS};
     uint8_t name = cur_u8(in), how = cur_u8(in);
     object.name.era = 1 + (name >> 7);
@@ -197,7 +197,7 @@ static void put_forgery(struct cur *in)
         const uint8_t *data = fuzz_take(in, how / 4, &n);
         buf_bytes(&bytes, data, n);
     }
-    memory_put(NULL, key, (struct span){bytes.data, bytes.len}, NULL);
+    memory_put(nullptr, key, (struct span){bytes.data, bytes.len}, nullptr);
 }
 
 static int check_bytes(void *arg, struct span bytes, struct errmsg *em)
@@ -231,7 +231,7 @@ static void fuzz_forgeries(struct cur *in)
         bool is_next = found < FILES && archive_same_name(&names[i], &NAMES[found]);
         int rv = archive_describe(&a, &names[i], &file, &em);
         MUST(rv ? !archive_may_skip(&a, rv) : is_next && file.size == sizeof BINLOG);
-        rv = rv ? rv : archive_read(&a, &file, check_bytes, NULL, &em);
+        rv = rv ? rv : archive_read(&a, &file, check_bytes, nullptr, &em);
         MUST(!rv || n_objects > authentic);
         found += is_next;
     }

@@ -53,10 +53,10 @@ static struct tls_ctx *tls_ctx(bool server)
         struct buf cert, key;
         buf_init(&cert, 1 << 16);
         buf_init(&key, 1 << 16);
-        MUST(tls_self_signed(names, 1, 1700000000, 1, &cert, &key, NULL) == 0);
+        MUST(tls_self_signed(names, 1, 1700000000, 1, &cert, &key, nullptr) == 0);
         struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
-        made[1] = tls_server_ctx(&files, NULL);
-        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){}, NULL);
+        made[1] = tls_server_ctx(&files, nullptr);
+        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){}, nullptr);
         MUST(made[0] && made[1]);
         buf_free(&cert);
         buf_free(&key);
@@ -84,14 +84,14 @@ static void check_sent(struct login *p)
     if (tls && !wire_tls(p->server)) {
         wire_seq_check(p->server, false);
         (void)wire_feed(p->server, out->data, out->len < SSL_REQUEST ? out->len : SSL_REQUEST,
-                        NULL);
-        (void)wire_next(p->server, &packet, NULL);
+                        nullptr);
+        (void)wire_next(p->server, &packet, nullptr);
         buf_consume(out, out->len < SSL_REQUEST ? out->len : SSL_REQUEST);
-        (void)wire_start_tls(p->server, tls_server_new(tls_ctx(true), NULL), NULL);
+        (void)wire_start_tls(p->server, tls_server_new(tls_ctx(true), nullptr), nullptr);
     }
     wire_seq_check(p->server, false);
-    (void)wire_feed(p->server, out->data, out->len, NULL);
-    while (wire_next(p->server, &packet, NULL) == 1) {
+    (void)wire_feed(p->server, out->data, out->len, nullptr);
+    while (wire_next(p->server, &packet, nullptr) == 1) {
     }
     buf_consume(out, out->len);
 }
@@ -233,12 +233,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     p.mode = (enum tls_mode)(more % 64 % (TLS_REQUIRED + 1));
     struct client_auth_opts opts = {
         .user = USER,
-        .password = p.flags & NO_PASSWORD ? NULL : PASSWORD,
-        .db = p.flags & WITH_DB ? "mysql" : NULL,
+        .password = p.flags & NO_PASSWORD ? nullptr : PASSWORD,
+        .db = p.flags & WITH_DB ? "mysql" : nullptr,
         .attrs = attrs,
         .nattrs = p.flags & ATTRS ? 2 : 0,
         .tls_mode = p.mode,
-        .tls = p.flags & NO_TLS_CTX ? NULL : tls_ctx(false),
+        .tls = p.flags & NO_TLS_CTX ? nullptr : tls_ctx(false),
         .local = p.flags & LOCAL,
         .compress = {.kind = more & WITH_ZLIB   ? COMPRESS_ZLIB
                              : more & WITH_ZSTD ? COMPRESS_ZSTD

@@ -51,10 +51,10 @@ static struct tls_ctx *tls_ctx(bool server)
         struct buf cert, key;
         buf_init(&cert, 1 << 16);
         buf_init(&key, 1 << 16);
-        MUST(tls_self_signed(names, 1, 1700000000, 1, &cert, &key, NULL) == 0);
+        MUST(tls_self_signed(names, 1, 1700000000, 1, &cert, &key, nullptr) == 0);
         struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
-        made[1] = tls_server_ctx(&files, NULL);
-        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){}, NULL);
+        made[1] = tls_server_ctx(&files, nullptr);
+        made[0] = tls_client_ctx(TLS_REQUIRED, &(struct tls_files){}, nullptr);
         MUST(made[0] && made[1]);
         buf_free(&cert);
         buf_free(&key);
@@ -68,8 +68,8 @@ static struct auth_rsa *rsa_key(void)
     if (!rsa) {
         struct buf pem;
         buf_init(&pem, 1 << 16);
-        MUST(auth_rsa_make(&pem, NULL) == 0);
-        rsa = auth_rsa_new(buf_cstr(&pem), NULL);
+        MUST(auth_rsa_make(&pem, nullptr) == 0);
+        rsa = auth_rsa_new(buf_cstr(&pem), nullptr);
         MUST(rsa);
         buf_free(&pem);
     }
@@ -134,9 +134,9 @@ static void receive_from_server(struct login *p)
 {
     struct buf *out = wire_output(p->server);
     struct packet packet;
-    if (wire_feed(p->client, out->data, out->len, NULL) == 0) {
+    if (wire_feed(p->client, out->data, out->len, nullptr) == 0) {
         wire_seq_check(p->client, false);
-        while (wire_next(p->client, &packet, NULL) == 1) {
+        while (wire_next(p->client, &packet, nullptr) == 1) {
             p->last_ok = packet_kind(&packet) == 0 && packet.len >= 7;
             p->last_err = packet.len > 2 && packet.data[0] == 0xff
                               ? packet.data[1] | packet.data[2] << 8
@@ -254,8 +254,8 @@ static void start_client_tls(struct login *p)
         return;
     }
     p->tls = true;
-    struct tls *tls = tls_client_new(tls_ctx(false), NULL, NULL);
-    if (wire_start_tls(p->client, tls, NULL)) {
+    struct tls *tls = tls_client_new(tls_ctx(false), nullptr, nullptr);
+    if (wire_start_tls(p->client, tls, nullptr)) {
         p->end = -1;
     }
     for (int i = 0; i < 3 && !p->end; i++) { /* the messages of the handshake */
@@ -323,16 +323,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .version = p.flags & MARIADB ? "5.5.5-10.11.19-MariaDB-holdfast" : "9.7.4-holdfast",
         .thread_id = 7,
         .plugin = p.flags & NATIVE ? AUTH_NATIVE : (enum auth_plugin)(greeting % 3),
-        .tls = p.flags & OFFER_TLS ? tls_ctx(true) : NULL,
+        .tls = p.flags & OFFER_TLS ? tls_ctx(true) : nullptr,
         .require_tls = p.flags & REQUIRE_TLS,
         .peer_host = "10.0.0.7",
         .is_local = p.flags & LOCAL,
         .admit_root = p.flags & ADMIT_ROOT && p.flags & LOCAL,
-        .rsa = greeting & NO_RSA ? NULL : rsa_key(),
+        .rsa = greeting & NO_RSA ? nullptr : rsa_key(),
         .full = greeting & FULL,
         .learned = check_learned_secret,
         .lookup_arg = &p,
-        .lookup = p.flags & NO_LOOKUP ? NULL : find_account_secret,
+        .lookup = p.flags & NO_LOOKUP ? nullptr : find_account_secret,
     };
     memset(opts.salt, 0x33, sizeof opts.salt);
     memcpy(p.salt, opts.salt, sizeof p.salt);

@@ -53,7 +53,7 @@ static void fix_sums(uint8_t *p, size_t n)
 
 static bool admits(void *arg, const struct gtid_set *before)
 {
-    return arg != NULL && before == NULL;
+    return arg != nullptr && before == nullptr;
 }
 
 static void check_list(const struct filelist *list)
@@ -66,7 +66,7 @@ static void check_list(const struct filelist *list)
     buf_init(&bytes, 64 << 20);
     filelist_bytes(list, 0, &bytes);
     MUST(bytes.len == filelist_size(list) &&
-         filelist_load(bytes.data, bytes.len, false, &again, NULL) == 0);
+         filelist_load(bytes.data, bytes.len, false, &again, nullptr) == 0);
     MUST(filelist_count(again) == filelist_count(list) &&
          filelist_sum(again) == filelist_sum(list));
     for (filelist_walk_begin(&w, list, 0); filelist_walk_next(&w); n++) {
@@ -84,7 +84,7 @@ static void check_list(const struct filelist *list)
         at = 0;
         int rv = filelist_search(list, n, admits, &at, &at, &em);
         MUST(rv == 0 ? at < n : em.text[0]);
-        more = filelist_add(list, 5, 0, w.file.era, "fuzz-bin.000001", NULL);
+        more = filelist_add(list, 5, 0, w.file.era, "fuzz-bin.000001", nullptr);
         MUST(filelist_count(more) == n + 1);
         filelist_unref(more);
     }
@@ -118,11 +118,11 @@ static void check_store(struct env *env)
     size_t at;
     struct errmsg em = {.text = ""};
     bool gone = false, closed = false, torn;
-    if (store_open(env, "/d", NULL, &store, &em)) {
+    if (store_open(env, "/d", nullptr, &store, &em)) {
         MUST(em.text[0]);
         return;
     }
-    MUST(checkpoint_load(env, "/d/binlog", &cp, &files, &later, &torn, NULL) == 0);
+    MUST(checkpoint_load(env, "/d/binlog", &cp, &files, &later, &torn, nullptr) == 0);
     MUST(filelist_size(later) == filelist_size(files) && !torn); /* the torn end was cut */
     struct store_sub sub = {.owner = &gone};
     store_subscribe(store, &sub, env, ignore_change);
@@ -182,7 +182,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (flags & RIGHT_SUMS) {
         fix_sums(bytes, n_list);
     }
-    (void)filelist_load(bytes, n_list, true, &list, NULL);
+    (void)filelist_load(bytes, n_list, true, &list, nullptr);
     check_list(list);
     buf_init(&fits, 1 << 20);
     if (flags & FITS) {
@@ -200,8 +200,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_checkpoint(file, fits.len, &cp);
 
     struct env *env = memory_env_new();
-    (void)env_make_dir(env, "/", "d", NULL);
-    (void)env_make_dir(env, "/d", "binlog", NULL);
+    (void)env_make_dir(env, "/", "d", nullptr);
+    (void)env_make_dir(env, "/d", "binlog", nullptr);
     memory_env_put(env, "/d/binlog/checkpoint", file, fits.len, fits.len);
     memory_env_put(env, "/d/binlog/files.1", bytes, n_list - (flags & TORN && n_list), n_list);
     if (flags & WITH_FILE) {

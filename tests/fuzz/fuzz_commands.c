@@ -16,8 +16,8 @@ static struct wire *pass_to_new_wire(struct wire *from, struct packet *p)
 {
     struct wire *to = wire_new(1 << 24);
     struct buf *out = wire_output(from);
-    MUST(wire_feed(to, out->data, out->len, NULL) == 0);
-    MUST(wire_next(to, p, NULL) == 1);
+    MUST(wire_feed(to, out->data, out->len, nullptr) == 0);
+    MUST(wire_next(to, p, nullptr) == 1);
     MUST(wire_pending(to) == 0);
     wire_free(from);
     return to;
@@ -28,14 +28,14 @@ static void try_query(const struct packet *p, uint32_t caps)
     const char *text, *again;
     size_t n, m;
     struct packet q;
-    if (command_query(p, caps, &text, &n, NULL)) {
+    if (command_query(p, caps, &text, &n, nullptr)) {
         return;
     }
     MUST(n < p->len);
     struct wire *w = wire_new(1 << 24);
     MUST(command_put_query(w, caps, text, n) == 0);
     w = pass_to_new_wire(w, &q);
-    MUST(command_query(&q, caps, &again, &m, NULL) == 0);
+    MUST(command_query(&q, caps, &again, &m, nullptr) == 0);
     MUST(n == m && memcmp(text, again, n) == 0);
     wire_free(w);
 }
@@ -52,7 +52,7 @@ static void try_register(const struct packet *p)
     struct wire *w = wire_new(1 << 24);
     MUST(command_put_register_slave(w, &r) == 0);
     w = pass_to_new_wire(w, &q);
-    MUST(command_register_slave(&q, &s, NULL) == 0);
+    MUST(command_register_slave(&q, &s, nullptr) == 0);
     MUST(r.server_id == s.server_id && r.port == s.port && r.rank == s.rank &&
          r.master_id == s.master_id);
     MUST(!strcmp(r.host, s.host) && !strcmp(r.user, s.user) && !strcmp(r.password, s.password));
@@ -63,17 +63,17 @@ static void try_dump(const struct packet *p)
 {
     struct binlog_dump d, e;
     struct packet q;
-    if (command_binlog_dump(p, &d, NULL)) {
+    if (command_binlog_dump(p, &d, nullptr)) {
         return;
     }
     struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL);
     struct cur c = cur_of(d.gtids, d.ngtids);
-    (void)gtid_set_decode(set, &c, NULL);
+    (void)gtid_set_decode(set, &c, nullptr);
     gtid_set_free(set);
     struct wire *w = wire_new(1 << 24);
     MUST(command_put_binlog_dump(w, &d) == 0);
     w = pass_to_new_wire(w, &q);
-    MUST(command_binlog_dump(&q, &e, NULL) == 0);
+    MUST(command_binlog_dump(&q, &e, nullptr) == 0);
     MUST(d.by_gtid == e.by_gtid && d.flags == e.flags && d.server_id == e.server_id &&
          d.pos == e.pos);
     MUST(!strcmp(d.file, e.file) && d.ngtids == e.ngtids);
@@ -110,10 +110,10 @@ static void try_small_commands(const struct packet *p)
 {
     char db[65];
     uint32_t id;
-    if (command_init_db(p, db, sizeof db, NULL) == 0) {
+    if (command_init_db(p, db, sizeof db, nullptr) == 0) {
         MUST(strlen(db) == p->len - 1);
     }
-    if (command_kill(p, &id, NULL) == 0) {
+    if (command_kill(p, &id, nullptr) == 0) {
         MUST(p->len == 5);
     }
 }

@@ -96,7 +96,7 @@ static struct outcome read_packets(const struct compress_choice *choice, size_t 
 {
     struct outcome seen = {};
     struct wire *w = wire_new(max_packet);
-    MUST(wire_start_compress(w, choice, NULL) == 0);
+    MUST(wire_start_compress(w, choice, nullptr) == 0);
     size_t at = 0;
     for (size_t i = 0; at < stream->len && !seen.end; i++) {
         struct packet p;
@@ -104,7 +104,7 @@ static struct outcome read_packets(const struct compress_choice *choice, size_t 
         size_t n = cuts ? 1 + (size_t)cuts[i % CUTS] : 1 << 16;
         n = n < stream->len - at ? n : stream->len - at;
         uint8_t *exact = fuzz_exact(stream->data + at, n);
-        int fed = wire_feed(w, exact, n, NULL), rc;
+        int fed = wire_feed(w, exact, n, nullptr), rc;
         free(exact);
         while ((rc = wire_next(w, &p, &em)) == 1) {
             MUST(p.len <= max_packet);
@@ -127,15 +127,15 @@ static void check_round_trip(const struct compress_choice *choice, const uint8_t
 {
     struct wire *from = wire_new(PACKET_MAX), *to = wire_new(PACKET_MAX);
     struct packet packet;
-    MUST(wire_start_compress(from, choice, NULL) == 0 &&
-         wire_start_compress(to, choice, NULL) == 0);
+    MUST(wire_start_compress(from, choice, nullptr) == 0 &&
+         wire_start_compress(to, choice, nullptr) == 0);
     MUST(wire_put(from, p, n) == 0 && wire_put(from, p, n / 2) == 0);
     struct buf *out = wire_output(from);
-    MUST(!out->err && wire_feed(to, out->data, out->len, NULL) == 0);
-    MUST(wire_next(to, &packet, NULL) == 1 && packet.len == n &&
+    MUST(!out->err && wire_feed(to, out->data, out->len, nullptr) == 0);
+    MUST(wire_next(to, &packet, nullptr) == 1 && packet.len == n &&
          (n == 0 || !memcmp(packet.data, p, n)));
-    MUST(wire_next(to, &packet, NULL) == 1 && packet.len == n / 2);
-    MUST(wire_next(to, &packet, NULL) == 0 && wire_pending(to) == 0);
+    MUST(wire_next(to, &packet, nullptr) == 1 && packet.len == n / 2);
+    MUST(wire_next(to, &packet, nullptr) == 0 && wire_pending(to) == 0);
     wire_free(from);
     wire_free(to);
 }
@@ -161,7 +161,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_round_trip(&choice, rest, cur_ok(&in) ? n : 0);
     read_stream(c, &in, &stream);
     unpack_all(c, &stream);
-    struct outcome whole = read_packets(&choice, max_packet, &stream, NULL),
+    struct outcome whole = read_packets(&choice, max_packet, &stream, nullptr),
                    parts = read_packets(&choice, max_packet, &stream, cuts);
     MUST(whole.n == parts.n && whole.digest == parts.digest && whole.end == parts.end);
     compress_free(c);

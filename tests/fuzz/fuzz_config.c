@@ -11,7 +11,7 @@ static void check_addr(const struct env_addr *a)
     struct env_addr b;
     MUST(strnlen(a->host, sizeof a->host) < sizeof a->host);
     env_addr_format(a, text, sizeof text);
-    MUST(env_addr_parse(text, 1, &b, NULL) == 0);
+    MUST(env_addr_parse(text, 1, &b, nullptr) == 0);
     MUST(!strcmp(a->host, b.host) && a->port == b.port && a->is_path == b.is_path);
 }
 

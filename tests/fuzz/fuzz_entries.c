@@ -41,7 +41,7 @@ static struct buf encode_state(const struct state *s)
 static void check_state(const struct state *s)
 {
     struct buf first = encode_state(s), second;
-    struct state *back = NULL;
+    struct state *back = nullptr;
     uint8_t *exact = fuzz_exact(first.data, first.len);
     struct cur c = cur_of(exact, first.len);
     MUST(state_decode(&c, &back) == 0);
@@ -55,7 +55,7 @@ static void check_state(const struct state *s)
 
 static void check_manifest(const uint8_t *p, size_t n)
 {
-    struct state *s = NULL;
+    struct state *s = nullptr;
     uint8_t *exact = fuzz_exact(p, n);
     struct cur c = cur_of(exact, n);
     int rc = state_decode(&c, &s);
@@ -161,7 +161,7 @@ static void put_file_entry(struct cur *in, const struct state *s, struct buf *b)
     if (how & 8) {
         const uint8_t *text = fuzz_piece(in, &n);
         f.before = gtid_set_new(how & 16 ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
-        (void)gtid_set_parse(f.before, (const char *)text, n, NULL);
+        (void)gtid_set_parse(f.before, (const char *)text, n, nullptr);
     }
     entry_put_file(b, &f);
     gtid_set_free(f.before);

@@ -24,13 +24,13 @@ static void check_rotate(const struct event_format *f, const uint8_t *event, siz
 {
     struct event_rotate r, again;
     struct buf b;
-    if (event_rotate_read(f, event, n, &r, NULL)) {
+    if (event_rotate_read(f, event, n, &r, nullptr)) {
         return;
     }
     buf_init(&b, 1 << 16);
     event_build_rotate(&b, 7, (enum event_checksum)f->checksum, r.name, r.pos);
-    MUST(!b.err && event_crc_check(f, b.data, b.len, NULL) == 0);
-    MUST(event_rotate_read(f, b.data, b.len, &again, NULL) == 0);
+    MUST(!b.err && event_crc_check(f, b.data, b.len, nullptr) == 0);
+    MUST(event_rotate_read(f, b.data, b.len, &again, nullptr) == 0);
     MUST(again.pos == r.pos && !strcmp(again.name, r.name));
     buf_free(&b);
 }
@@ -39,13 +39,13 @@ static void check_heartbeat(const struct event_format *f, const uint8_t *event, 
 {
     struct event_rotate r, again;
     struct buf b;
-    if (event_heartbeat_read(f, event, n, &r, NULL)) {
+    if (event_heartbeat_read(f, event, n, &r, nullptr)) {
         return;
     }
     buf_init(&b, 1 << 16);
     event_build_heartbeat(&b, 7, (enum event_checksum)f->checksum, true, r.name, r.pos);
-    MUST(!b.err && event_crc_check(f, b.data, b.len, NULL) == 0);
-    MUST(event_heartbeat_read(f, b.data, b.len, &again, NULL) == 0);
+    MUST(!b.err && event_crc_check(f, b.data, b.len, nullptr) == 0);
+    MUST(event_heartbeat_read(f, b.data, b.len, &again, nullptr) == 0);
     MUST(again.pos == r.pos && !strcmp(again.name, r.name));
     buf_free(&b);
 }
@@ -62,7 +62,7 @@ static void check_gtid(const struct event_format *f, const uint8_t *event, size_
     }
     gtid_text(&g.gtid, text, sizeof text);
     if (g.gtid.flavour != FLAVOUR_NONE) {
-        MUST(gtid_parse(&again, g.gtid.flavour, text, NULL) == 0 && gtid_equal(&g.gtid, &again));
+        MUST(gtid_parse(&again, g.gtid.flavour, text, nullptr) == 0 && gtid_equal(&g.gtid, &again));
         struct gtid_set *set = gtid_set_new(g.gtid.flavour);
         MUST(gtid_set_add(set, &g.gtid) == 0 && gtid_set_contains(set, &g.gtid));
         gtid_set_free(set);
@@ -74,14 +74,14 @@ static void check_sets(const struct event_format *f, const uint8_t *event, size_
     struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL), *state = gtid_set_new(FLAVOUR_MARIADB);
     uint8_t flags = 0;
     struct buf b;
-    if (event_gtid_list_read(f, event, n, set, NULL, NULL)) {
+    if (event_gtid_list_read(f, event, n, set, nullptr, nullptr)) {
         MUST(gtid_set_is_empty(set));
     }
-    if (event_gtid_list_read(f, event, n, state, &flags, NULL) == 0) {
+    if (event_gtid_list_read(f, event, n, state, &flags, nullptr) == 0) {
         struct gtid_set *again = gtid_set_new(FLAVOUR_MARIADB);
         buf_init(&b, 1 << 24);
         event_build_gtid_list(&b, 7, (enum event_checksum)f->checksum, state, flags, 4);
-        MUST(!b.err && event_gtid_list_read(f, b.data, b.len, again, &flags, NULL) == 0);
+        MUST(!b.err && event_gtid_list_read(f, b.data, b.len, again, &flags, nullptr) == 0);
         MUST(gtid_set_equal(state, again));
         buf_free(&b);
         gtid_set_free(again);
@@ -94,7 +94,7 @@ static void check_sets(const struct event_format *f, const uint8_t *event, size_
 static void check_texts(const struct event_format *f, const uint8_t *event, size_t n)
 {
     struct event_query q;
-    if (event_query_read(f, event, n, &q, NULL) == 0) {
+    if (event_query_read(f, event, n, &q, nullptr) == 0) {
         MUST(is_inside(q.db, q.db_len, event, n) && is_inside(q.text, q.text_len, event, n));
         (void)event_query_is(&q, "COMMIT");
         (void)event_query_begins(&q, "XA START ");
@@ -106,15 +106,15 @@ static void check_format(struct event_format *f, const uint8_t *event, size_t n,
 {
     struct event_format before = *f, again;
     struct buf b;
-    if (event_format_read(event, n, f, NULL)) {
+    if (event_format_read(event, n, f, nullptr)) {
         MUST(!memcmp(&before, f, sizeof before));
         return;
     }
     MUST(strnlen(f->version, sizeof f->version) < sizeof f->version);
     buf_init(&b, EVENT_FORMAT_MAX);
-    MUST(event_build_format(&b, event, n, how, NULL) == 0 && b.len == n);
-    MUST(event_crc_check(f, b.data, b.len, NULL) == 0);
-    MUST(event_format_read(b.data, b.len, &again, NULL) == 0);
+    MUST(event_build_format(&b, event, n, how, nullptr) == 0 && b.len == n);
+    MUST(event_crc_check(f, b.data, b.len, nullptr) == 0);
+    MUST(event_format_read(b.data, b.len, &again, nullptr) == 0);
     MUST(!strcmp(again.version, f->version) && again.checksum == f->checksum);
     MUST(!memcmp(again.post_header, f->post_header, sizeof again.post_header));
     buf_free(&b);
@@ -154,10 +154,11 @@ static void check_all_readers(struct event_format *f, struct txn *t, uint8_t *ev
     }
     if (flags & FIX_CRC && n >= EVENT_HEADER_SIZE + EVENT_CRC_SIZE && event_crc_size(f, event[4])) {
         event_crc_set(event, n);
-        MUST(event_header_read(event, n, &h, NULL) || event_crc_check(f, event, n, NULL) == 0);
+        MUST(event_header_read(event, n, &h, nullptr) ||
+             event_crc_check(f, event, n, nullptr) == 0);
     }
-    (void)event_crc_check(f, event, n, NULL);
-    if (event_body(f, event, n, &body, NULL) == 0) {
+    (void)event_crc_check(f, event, n, nullptr);
+    if (event_body(f, event, n, &body, nullptr) == 0) {
         MUST(is_inside(body.p, cur_left(&body), event, n));
     }
     check_format(f, event, n, flags >> 4 & 3);
@@ -177,7 +178,7 @@ static bool check_cut_rows(enum flavour flavour, const uint8_t *list, size_t n)
     struct table_map map;
     bool is_valid = true;
     for (struct span table = {}, row; is_valid && cut_rows_next(&c, &table, &row);) {
-        is_valid = !table_map_read_body(flavour, table, &map, NULL);
+        is_valid = !table_map_read_body(flavour, table, &map, nullptr);
         if (is_valid) {
             struct cell *cells = calloc(map.n + 1, sizeof *cells);
             is_valid = cut_rows_read(row, &map, cells);
@@ -201,7 +202,7 @@ static void check_tail(enum flavour flavour, const struct buf *file)
     MUST(tail.rows.list.err ||
          check_cut_rows(tail.format.flavour, tail.rows.list.data, tail.rows.list.len));
     uint64_t end;
-    MUST(tail_find_intact_end(bytes, file->len, EVENT_MAGIC_SIZE, &end, NULL) ||
+    MUST(tail_find_intact_end(bytes, file->len, EVENT_MAGIC_SIZE, &end, nullptr) ||
          (end >= EVENT_MAGIC_SIZE && end <= file->len));
     tail_print_gtids(&tail, &gtids);
     tail_free(&tail);
@@ -225,7 +226,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int i = 0; i < EVENTS_MAX && cur_left(&in); i++) {
         struct event_header h;
         size_t n = cur_left(&in);
-        if (event_peek(in.p, n, &h, NULL) == 0 && h.size < n) {
+        if (event_peek(in.p, n, &h, nullptr) == 0 && h.size < n) {
             n = h.size;
         }
         uint8_t *event = fuzz_exact(cur_bytes(&in, n), n);

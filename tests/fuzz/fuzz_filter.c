@@ -15,7 +15,7 @@ static void check_event(const struct event_format *format, const uint8_t *event,
                         bool is_limited)
 {
     MUST(n >= EVENT_HEADER_SIZE && event_size(event) == n);
-    MUST(event[4] == EVENT_FORMAT_DESCRIPTION || !event_crc_check(format, event, n, NULL));
+    MUST(event[4] == EVENT_FORMAT_DESCRIPTION || !event_crc_check(format, event, n, nullptr));
     MUST(!is_limited || event[4] != EVENT_TABLE_MAP || event[EVENT_HEADER_SIZE + 9] == 'a');
 }
 
@@ -25,7 +25,7 @@ static bool drain(struct filter *f, const struct event_format *format, bool is_l
     struct filter_output out;
     size_t work = 0;
     int rv;
-    while ((rv = filter_next(f, &out, NULL)) > 0 && (work += out.work) < WORK_MAX) {
+    while ((rv = filter_next(f, &out, nullptr)) > 0 && (work += out.work) < WORK_MAX) {
         if (out.size) {
             check_event(format, out.bytes.data, out.bytes.len, is_limited);
         }
@@ -40,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t flags = cur_u8(&in);
     bool is_limited = !(flags & ALL_TABLES), goes_on = true;
     struct filter *f =
-        filter_new(&(struct filter_options){.tables.patterns = is_limited ? "a.*,ab.c" : NULL,
+        filter_new(&(struct filter_options){.tables.patterns = is_limited ? "a.*,ab.c" : nullptr,
                                             .unpacks_events = flags & UNPACKS,
                                             .keeps_sizes = flags & KEEPS_SIZES});
     event_format_init(&format, flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, CHECKSUM_CRC32);
@@ -58,7 +58,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             memcpy(event + EVENT_HEADER_SIZE, body, n);
         }
         event_crc_set(event, whole);
-        int rv = filter_feed(f, &format, event, true, at, NULL);
+        int rv = filter_feed(f, &format, event, true, at, nullptr);
         MUST(rv != FILTER_NEEDS_ALL);
         goes_on = rv >= 0 && drain(f, &format, is_limited);
         if (rv == FILTER_AS_IT_IS) {

@@ -10,7 +10,7 @@
 
 static const char *const NAMES[] = {GATE_LAST_FILE, GATE_MARKER_FILE,  GATE_NEWS_FILE,
                                     "nodes.pem",    "mysqld-auto.cnf", "own.sql",
-                                    "binlog.index", "binlog.1",        NULL};
+                                    "binlog.index", "binlog.1",        nullptr};
 
 static void check_node_list(const char *dir)
 {

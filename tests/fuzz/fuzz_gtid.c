@@ -35,13 +35,13 @@ static void check_text(const struct gtid_set *set)
     buf_init(&again, TEXT_MAX);
     gtid_set_print(set, &text);
     MUST(!text.err);
-    MUST(gtid_set_parse(back, buf_cstr(&text), text.len, NULL) == 0);
+    MUST(gtid_set_parse(back, buf_cstr(&text), text.len, nullptr) == 0);
     MUST(gtid_set_equal(set, back));
     gtid_set_print(back, &again);
     MUST(text.len == again.len && !strcmp(buf_cstr(&text), buf_cstr(&again)));
     buf_reset(&text);
     gtid_set_print_position(set, &text);
-    MUST(!text.err && gtid_set_parse(back, buf_cstr(&text), text.len, NULL) == 0);
+    MUST(!text.err && gtid_set_parse(back, buf_cstr(&text), text.len, nullptr) == 0);
     MUST(gtid_set_subset(back, set));
     buf_free(&text);
     buf_free(&again);
@@ -57,7 +57,7 @@ static void check_bytes(const struct gtid_set *set)
     MUST(!bytes.err);
     uint8_t *exact = fuzz_exact(bytes.data, bytes.len);
     struct cur c = cur_of(exact, bytes.len);
-    MUST(gtid_set_decode(back, &c, NULL) == 0 && cur_done(&c));
+    MUST(gtid_set_decode(back, &c, nullptr) == 0 && cur_done(&c));
     MUST(gtid_set_equal(set, back));
     free(exact);
     buf_free(&bytes);
@@ -79,7 +79,7 @@ static void check_members(const struct gtid_set *set)
         MUST(gtid_set_last(set, gtid.domain, gtid.server, &other) && gtid_equal(&gtid, &other));
         MUST(gtid_set_newest(set, gtid.domain, &other) && (!newest || gtid_equal(&gtid, &other)));
         gtid_text(&gtid, text, sizeof text);
-        MUST(gtid_parse(&other, FLAVOUR_MARIADB, text, NULL) == 0 && gtid_equal(&gtid, &other));
+        MUST(gtid_parse(&other, FLAVOUR_MARIADB, text, nullptr) == 0 && gtid_equal(&gtid, &other));
         n++;
     }
     MUST(n == gtid_set_intervals(set) && n == gtid_set_count(set));
@@ -137,11 +137,11 @@ static void check_gtid_text(enum flavour flavour, const uint8_t *p, size_t n)
     n = n < sizeof text ? n : sizeof text - 1;
     memcpy(text, p, n);
     text[n] = '\0';
-    if (gtid_parse(&gtid, flavour, text, NULL)) {
+    if (gtid_parse(&gtid, flavour, text, nullptr)) {
         return;
     }
     gtid_text(&gtid, printed, sizeof printed);
-    MUST(gtid_parse(&again, flavour, printed, NULL) == 0 && gtid_equal(&gtid, &again));
+    MUST(gtid_parse(&again, flavour, printed, nullptr) == 0 && gtid_equal(&gtid, &again));
     struct gtid_set *set = gtid_set_new(flavour);
     MUST(gtid_set_add(set, &gtid) == 0 && gtid_set_contains(set, &gtid) &&
          gtid_set_count(set) == 1);

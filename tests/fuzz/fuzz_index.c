@@ -155,7 +155,7 @@ static void search_index(const struct plan *p, const uint8_t *data, size_t n, ui
 {
     enum flavour flavour = p->flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL;
     struct index_place place;
-    struct gtid_set *state = NULL, *have = gtid_set_new(flavour);
+    struct gtid_set *state = nullptr, *have = gtid_set_new(flavour);
     struct asked asked = {.have = have};
     index_find_position(data, n, 1, NAME, limit, &place);
     MUST(place.offset <= limit && (!trusted || !place.offset || is_txn_end(p, place.offset)));
@@ -208,11 +208,11 @@ static void check_damaged_index(const struct plan *p, const struct buf *whole, s
     int rv = index_walk_begin(&w, data, n, 1, NAME, &em);
     struct gtid_set *set = gtid_set_new(p->flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
     while (!rv && (rv = index_walk_next(&w, &record, &em)) == 1) {
-        (void)index_record_set(&record, set, NULL);
+        (void)index_record_set(&record, set, nullptr);
         rv = 0;
     }
     MUST(rv >= 0 || em.text[0]);
-    (void)index_check_sealed(data, n, 1, NAME, p->size, NULL);
+    (void)index_check_sealed(data, n, 1, NAME, p->size, nullptr);
     search_index(p, data, n, limit, !(p->flags & FIX_SUMS));
     index_builder_free(
         index_builder_load(data, n, 1, NAME, p->step, p->block, limit, p->size, &kept));
@@ -231,7 +231,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     build_index(p, false, &whole);
     build_index(p, true, &parts);
     MUST(whole.len == parts.len && !memcmp(whole.data, parts.data, whole.len));
-    MUST(index_check_sealed(whole.data, whole.len, 1, NAME, p->size, NULL) == 0);
+    MUST(index_check_sealed(whole.data, whole.len, 1, NAME, p->size, nullptr) == 0);
     check_damaged_index(p, &whole, &in);
     buf_free(&whole);
     buf_free(&parts);

@@ -46,11 +46,11 @@ static void fix_checksums(uint8_t *file, size_t n)
     size_t at = EVENT_MAGIC_SIZE;
     struct event_header h;
     event_format_init(&f, FLAVOUR_MYSQL, CHECKSUM_CRC32);
-    while (at < n && event_peek(file + at, n - at, &h, NULL) == 0 && h.size <= n - at) {
+    while (at < n && event_peek(file + at, n - at, &h, nullptr) == 0 && h.size <= n - at) {
         if (h.size >= EVENT_HEADER_SIZE + EVENT_CRC_SIZE && event_crc_size(&f, h.type)) {
             event_crc_set(file + at, h.size);
         }
-        (void)event_format_read(file + at, h.size, &f, NULL);
+        (void)event_format_read(file + at, h.size, &f, nullptr);
         at += h.size;
     }
 }
@@ -76,7 +76,7 @@ static struct gtid_set *read_gtid_set(struct cur *in, enum flavour flavour)
     struct gtid_set *set = gtid_set_new(flavour);
     size_t n;
     const uint8_t *p = fuzz_piece(in, &n);
-    (void)gtid_set_parse(set, (const char *)p, n, NULL);
+    (void)gtid_set_parse(set, (const char *)p, n, nullptr);
     return set;
 }
 
@@ -108,13 +108,13 @@ static bool prepare_files(struct env *env, struct cur *in, struct given *g)
     for (size_t i = 0; i < g->n_files; i++) {
         bool era2 = i && g->flags & NEW_ERA;
         struct filelist *more = filelist_add(files, i ? g->sizes[i - 1] : 0, 0, era2 ? 2 : 1,
-                                             i ? "b.000002" : "b.000001", i ? g->before : NULL);
+                                             i ? "b.000002" : "b.000001", i ? g->before : nullptr);
         filelist_unref(files);
         files = more;
     }
     checkpoint_name_files(&cp, CHECKPOINT_FIRST_LIST, files);
-    (void)env_make_dir(env, "/", "d", NULL);
-    (void)env_make_dir(env, "/d", "binlog", NULL);
+    (void)env_make_dir(env, "/", "d", nullptr);
+    (void)env_make_dir(env, "/d", "binlog", nullptr);
     MUST(checkpoint_extend_list(env, "/d/binlog", cp.list, 0, files, &em) == 0);
     MUST(checkpoint_save(env, "/d/binlog", &cp, &em) == 0);
     filelist_unref(files);
@@ -144,14 +144,14 @@ static uint8_t *join_pieces(struct iterator *iterator, const struct iterator_eve
     size_t at = 0, n;
     const uint8_t *piece;
     struct errmsg em = {.text = ""};
-    uint8_t *all = fuzz_exact(NULL, 0);
+    uint8_t *all = fuzz_exact(nullptr, 0);
     MUST(ev->n > CUT_FROM);
     all = realloc(all, ev->n);
     while (at < ev->n) {
         if (iterator_next_piece(iterator, 7, &piece, &n, &em)) {
             MUST(em.text[0]);
             free(all);
-            return NULL;
+            return nullptr;
         }
         MUST(n > 0 && n <= 7 && n <= ev->n - at);
         memcpy(all + at, piece, n);
@@ -164,7 +164,7 @@ static void check_event(const struct given *g, const struct iterator_event *ev, 
                         bool by_gtid)
 {
     struct event_header h;
-    MUST(event_header_read(ev->bytes, ev->n, &h, NULL) == 0 && ev->type == h.type);
+    MUST(event_header_read(ev->bytes, ev->n, &h, nullptr) == 0 && ev->type == h.type);
     MUST(ev->start >= EVENT_MAGIC_SIZE && ev->end == ev->start + ev->n);
     MUST(ev->end <= g->sizes[0] || (g->n_files > 1 && ev->end <= g->sizes[1]));
     if (!ev->new_file) {
@@ -177,11 +177,11 @@ static void check_event(const struct given *g, const struct iterator_event *ev, 
 
 static void read_all_events(struct store_sub *sub, const struct given *g, bool cut)
 {
-    struct iterator *iterator = NULL;
+    struct iterator *iterator = nullptr;
     struct iterator_event ev;
     struct errmsg em = {.text = ""};
     bool by_gtid = g->flags & BY_GTID;
-    const char *named = g->flags & FIRST ? "b.000001" : g->flags & SECOND ? "b.000002" : NULL;
+    const char *named = g->flags & FIRST ? "b.000001" : g->flags & SECOND ? "b.000002" : nullptr;
     uint64_t last = 0, era, offset;
     const char *file;
     const uint8_t *fde;
@@ -196,7 +196,7 @@ static void read_all_events(struct store_sub *sub, const struct given *g, bool c
         iterator_cut_large(iterator, CUT_FROM);
     }
     for (int i = 0; i < STEPS_MAX; i++) {
-        uint8_t *together = NULL;
+        uint8_t *together = nullptr;
         rc = iterator_next(iterator, &ev, &em);
         if (rc != 1) {
             break;
@@ -225,11 +225,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cur in = cur_of(data, size);
     struct env *env = memory_env_new();
     struct given g = {};
-    struct store *store = NULL;
+    struct store *store = nullptr;
     struct errmsg em = {.text = ""};
     bool left = false, done = false;
     if (prepare_files(env, &in, &g)) {
-        MUST(store_open(env, "/d", NULL, &store, &em) == 0);
+        MUST(store_open(env, "/d", nullptr, &store, &em) == 0);
         struct store_sub sub = {.owner = &left};
         store_subscribe(store, &sub, env, ignore_change);
         memory_env_run(env);

@@ -21,7 +21,7 @@ static void check_raft_message(const struct raft_message *m)
     buf_init(&b, MOST);
     buf_init(&c, MOST);
     MUST(message_raft_put(&b, m, n) && !b.err);
-    MUST(message_next(b.data, b.len, &kind, &body, &used, NULL) == 1 && used == b.len);
+    MUST(message_next(b.data, b.len, &kind, &body, &used, nullptr) == 1 && used == b.len);
     MUST(message_raft_get(kind, &body, &back) == 0);
     MUST(message_raft_put(&c, &back, n) && c.len == b.len && !memcmp(b.data, c.data, b.len));
     message_raft_free(&back);
@@ -40,13 +40,13 @@ static void check_join(enum message_kind kind, struct cur *body)
     buf_init(&b, MOST);
     if (kind == MESSAGE_JOIN && !message_join_get(body, &j)) {
         message_join_put(&b, &j);
-        MUST(message_next(b.data, b.len, &kind, body, &used, NULL) == 1 &&
+        MUST(message_next(b.data, b.len, &kind, body, &used, nullptr) == 1 &&
              message_join_get(body, &j2) == 0);
         MUST(j.level == j2.level && j.id == j2.id && j.incarnation == j2.incarnation &&
              !strcmp(j.cluster, j2.cluster));
     } else if (kind == MESSAGE_JOIN_ANSWER && !message_join_answer_get(body, &a)) {
         message_join_answer_put(&b, &a);
-        MUST(message_next(b.data, b.len, &kind, body, &used, NULL) == 1 &&
+        MUST(message_next(b.data, b.len, &kind, body, &used, nullptr) == 1 &&
              message_join_answer_get(body, &a2) == 0);
         MUST(a.verdict == a2.verdict && a.leader == a2.leader && a.n == a2.n &&
              !strcmp(a.text, a2.text));
@@ -116,7 +116,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_body((enum message_kind)(1 + data[0] % (MESSAGE_KINDS - 1)), data + 1, size - 1);
     for (size_t at = 1;
-         at < size && message_next(data + at, size - at, &kind, &body, &used, NULL) == 1;
+         at < size && message_next(data + at, size - at, &kind, &body, &used, nullptr) == 1;
          at += used) {
         MUST(used >= MESSAGE_HEAD && used <= size - at);
         check_body(kind, body.p, cur_left(&body));

@@ -104,7 +104,7 @@ static int take_packets(struct wire *w, const struct script *s, struct outcome *
             MUST(wire_put2(echo, p.data, p.len / 3, p.data + p.len / 3, p.len - p.len / 3) == 0);
         }
     }
-    MUST(rc == 0 || (em.text[0] && wire_next(w, &p, NULL) == rc));
+    MUST(rc == 0 || (em.text[0] && wire_next(w, &p, nullptr) == rc));
     return rc;
 }
 
@@ -119,7 +119,7 @@ static struct outcome read_script_stream(const struct script *s, bool cut, struc
         n = n < least ? least : n;
         n = n < left ? n : left;
         uint8_t *exact = fuzz_exact(p, n);
-        int rc = wire_feed(w, exact, n, NULL);
+        int rc = wire_feed(w, exact, n, nullptr);
         free(exact);
         seen.end = take_packets(w, s, &seen, echo);
         MUST(rc == 0 || seen.end == rc);
@@ -138,8 +138,8 @@ static void check_echo(const struct script *s, struct wire *echo, size_t n)
     memcpy(back.chunks, s->chunks, sizeof back.chunks);
     buf_init(&back.stream, WIRE_OUTPUT_MAX);
     buf_move(&back.stream, wire_output(echo));
-    struct outcome whole = read_script_stream(&back, false, NULL);
-    struct outcome parts = read_script_stream(&back, true, NULL);
+    struct outcome whole = read_script_stream(&back, false, nullptr);
+    struct outcome parts = read_script_stream(&back, true, nullptr);
     MUST(whole.end == 0 && whole.n == n && parts.n == n && whole.digest == parts.digest);
     buf_free(&back.stream);
 }
@@ -151,7 +151,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_script(&in, &s);
     struct wire *echo = wire_new(PACKET_MAX);
     struct outcome whole = read_script_stream(&s, false, echo);
-    struct outcome parts = read_script_stream(&s, true, NULL);
+    struct outcome parts = read_script_stream(&s, true, nullptr);
     MUST(whole.n == parts.n && whole.digest == parts.digest && whole.end == parts.end);
     check_echo(&s, echo, whole.n);
     wire_free(echo);

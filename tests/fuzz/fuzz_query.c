@@ -32,7 +32,7 @@ static void check_query(const struct event_query *q)
     (void)query_may_drop_foreign_key(q);
     (void)query_effects(q);
     (void)query_has_word(q, FLAVOUR_MARIADB, "UNION");
-    query_each_parent(q, FLAVOUR_MYSQL, check_parent, NULL);
+    query_each_parent(q, FLAVOUR_MYSQL, check_parent, nullptr);
     (void)query_may_assign(q, "shop", "orders", "id");
 }
 
@@ -42,8 +42,8 @@ static void check_payload(const struct event_payload *payload)
     struct span event;
     uint64_t size = 0;
     stream = stream ? stream : payload_stream_new();
-    MUST(!payload_stream_begin(stream, payload, NULL));
-    while (payload_stream_next(stream, &event, NULL) > 0) {
+    MUST(!payload_stream_begin(stream, payload, nullptr));
+    while (payload_stream_next(stream, &event, nullptr) > 0) {
         size += event.len;
         MUST(event_size(event.data) == event.len && size <= payload->size);
     }

@@ -58,7 +58,7 @@ static void answer_assignment(unsigned how)
     } else if (assignment.is_asked && how != 1) {
         answer.kind = ASSIGNMENT_CONFIRMED;
         answer.held = gtid_set_new(FLAVOUR_MYSQL);
-        MUST(gtid_set_parse(answer.held, HELD, strlen(HELD), NULL) == 0);
+        MUST(gtid_set_parse(answer.held, HELD, strlen(HELD), nullptr) == 0);
     }
     assignment.is_asked = false;
     serve_answer_assignment(rig.serve, 1, &answer);
@@ -125,7 +125,7 @@ static void server_receive(void)
         } else if (server_auth_packet(server.auth, server.wire, &p, &em) == SERVER_AUTH_DONE) {
             server.caps = server_auth_result(server.auth)->caps;
             server_auth_free(server.auth);
-            server.auth = NULL;
+            server.auth = nullptr;
         }
     }
 }
@@ -146,7 +146,7 @@ static void server_accept(void)
 
 static bool command_has(const char *text)
 {
-    return memmem(server.command.data, server.command.len, text, strlen(text)) != NULL;
+    return memmem(server.command.data, server.command.len, text, strlen(text)) != nullptr;
 }
 
 /* The low bits of `how` are the status flags, and its high bits give the number of large rows. */
@@ -158,7 +158,7 @@ static void server_respond(unsigned how)
                         : command_has("GRANTS")    ? "GRANT SELECT ON *.* TO a"
                         : command_has("WAIT_FOR")  ? "0"
                         : command_has("gtid_exec") ? "00000000-0000-0000-0000-000000000000:1-2"
-                                                   : NULL;
+                                                   : nullptr;
     struct rowset rows;
     wire_seq_set(server.wire, 1);
     if (!value && !command_has("FROM")) {
@@ -205,7 +205,8 @@ static void run_step(struct cur *in, unsigned flags)
     enum { HANG_UP, READ, STOP_READING, PASS, REVOKE, KILL, ACCOUNTS, CLOSE, EVENTS };
     unsigned operation = cur_u8(in) % OPERATIONS, n = cur_u8(in);
     size_t got = 0;
-    const uint8_t *data = operation >= QUERY && operation < EVENT ? fuzz_take(in, n, &got) : NULL;
+    const uint8_t *data = operation >= QUERY && operation < EVENT ? fuzz_take(in, n, &got)
+                                                                  : nullptr;
     LOCAL_BUF(packet, 1024);
     if (operation == TURNS) {
         for (unsigned i = 0, how = cur_u8(in); i <= n % 16; i++, settle()) {

@@ -77,9 +77,9 @@ static void check_result_round_trip(const struct result *r, uint32_t caps)
     struct wire *out = wire_new(1 << 24), *in = wire_new(1 << 24);
     write_result(r, out, caps);
     result_init(&again, 4 * LARGE);
-    MUST(wire_feed(in, wire_output(out)->data, wire_output(out)->len, NULL) == 0);
-    while (rc == RESULT_MORE && wire_next(in, &p, NULL) == 1) {
-        rc = result_packet(&again, caps, &p, NULL);
+    MUST(wire_feed(in, wire_output(out)->data, wire_output(out)->len, nullptr) == 0);
+    while (rc == RESULT_MORE && wire_next(in, &p, nullptr) == 1) {
+        rc = result_packet(&again, caps, &p, nullptr);
     }
     MUST(rc == RESULT_DONE && wire_pending(in) == 0);
     check_same_result(r, &again);

@@ -27,13 +27,13 @@ static void check_value(const struct table_map_column *column, const struct cell
         MUST(!rv || !value_json_survives_text(cell));
     } else if (column->type == TYPE_DOUBLE) {
         buf_reset(&text);
-        if (!value_shortest(column, cell, &text, NULL)) {
-            double number = strtod(buf_cstr(&text), NULL);
+        if (!value_shortest(column, cell, &text, nullptr)) {
+            double number = strtod(buf_cstr(&text), nullptr);
             uint64_t bits = le_u64(cell->value.data);
             MUST(!memcmp(&number, &bits, sizeof bits));
         }
     } else if (column->type == TYPE_FLOAT) {
-        (void)value_shortest(column, cell, &text, NULL);
+        (void)value_shortest(column, cell, &text, nullptr);
     }
 }
 
@@ -78,10 +78,11 @@ static void check_rows(const struct table_map *map, uint8_t type, struct cur bod
     le_put(event + SIZE_AT, n, 4);
     cur_copy(&body, event + EVENT_HEADER_SIZE, cur_left(&body));
     event_format_init(&f, map->flavour, CHECKSUM_NONE);
-    if (!rows_event_read(&f, event, n, &unpacked, &rows, NULL)) {
+    if (!rows_event_read(&f, event, n, &unpacked, &rows, nullptr)) {
         uint64_t counted, seen = 0;
-        int rv = 0, count_rv = rows_count(&rows, map, &counted, NULL);
-        while (seen * map->n < CELLS_MAX && (rv = rows_next(&rows, map, cells, after, NULL)) > 0) {
+        int rv = 0, count_rv = rows_count(&rows, map, &counted, nullptr);
+        while (seen * map->n < CELLS_MAX &&
+               (rv = rows_next(&rows, map, cells, after, nullptr)) > 0) {
             seen++;
             check_image(map, cells, after + map->n);
             check_image(map, after, after + map->n);
@@ -106,8 +107,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     body.len = cur_u16(&c);
     body.data = cur_bytes(&c, body.len);
-    if (!cur_ok(&c) ||
-        table_map_read_body(flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, body, &map, NULL)) {
+    if (!cur_ok(&c) || table_map_read_body(flags & MARIADB ? FLAVOUR_MARIADB : FLAVOUR_MYSQL, body,
+                                           &map, nullptr)) {
         return 0;
     }
     for (size_t i = 0; i < map.n; i++) {

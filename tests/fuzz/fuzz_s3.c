@@ -77,7 +77,7 @@ CURLcode curl_easy_perform(CURL *curl)
     (void)curl;
     if (service.on_send) {
         service.on_send(sent, 1, sizeof sent, service.arg);
-        service.on_send = NULL;
+        service.on_send = nullptr;
     }
     service.status = cur_u16(&service.in) % 1000;
     CURLcode code = (CURLcode)(cur_u8(&service.in) % CURL_LAST);
@@ -139,7 +139,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     MUST(!REMOTE_S3.open(&r, "bucket/p", &(struct archive_access){}, &em));
     service.in = cur_of(data, size);
     uint8_t call = cur_u8(&service.in), from = cur_u8(&service.in), n = cur_u8(&service.in);
-    struct remote_listing listing = {"c/", from & 1, check_key, NULL};
+    struct remote_listing listing = {"c/", from & 1, check_key, nullptr};
     int rv;
     switch (call % 5) {
     case 0: rv = check_get(&r, from, n, &em); break;

@@ -21,7 +21,7 @@ static char *read_piece(const char *dir, const char *name)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char *const names[] = {"my.cnf", "a.cnf", "persisted", "command", NULL};
+    static const char *const names[] = {"my.cnf", "a.cnf", "persisted", "command", nullptr};
     const char *dir = scratch_dir_fill(names, data, size);
     LOCAL_STR(path) = server_config_path(dir, "my.cnf", "");
     LOCAL_STR(persisted) = read_piece(dir, "persisted");

@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     unsigned flags = cur_u8(&in);
     bool local = flags & LOCAL;
     struct env_peer who = {.is_local = local, .uid = 0};
-    start_node(flags, NULL);
+    start_node(flags, nullptr);
     snprintf(who.text, sizeof who.text, "%s", local ? "unix:uid=0" : "10.0.0.7:1");
     snprintf(who.host, sizeof who.host, "%s", local ? "localhost" : "10.0.0.7");
     rig.peer = memory_dial(rig.env, &who);

@@ -13,8 +13,8 @@ enum { HEAD = 16 };
 static void check_snapshot_round_trip(struct env *env, const struct snapshot *s)
 {
     struct snapshot again;
-    MUST(snapshot_write(env, "/d", SNAPSHOT_FILE, s, NULL) == 0);
-    MUST(snapshot_read(env, "/d", SNAPSHOT_FILE, &again, NULL) == 0);
+    MUST(snapshot_write(env, "/d", SNAPSHOT_FILE, s, nullptr) == 0);
+    MUST(snapshot_read(env, "/d", SNAPSHOT_FILE, &again, nullptr) == 0);
     MUST(again.index == s->index && again.term == s->term &&
          again.configuration_index == s->configuration_index);
     MUST(again.members.n == s->members.n && again.data.len == s->data.len);
@@ -47,7 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         MUST(em.text[0] && (rc == E_CORRUPT || rc == E_VERSION));
         MUST(!s.members.servers && !s.data.data);
     } else {
-        struct state *state = NULL;
+        struct state *state = nullptr;
         struct cur c = cur_of(s.data.data, s.data.len);
         check_snapshot_round_trip(env, &s);
         if (state_decode(&c, &state) == 0) {

@@ -79,7 +79,7 @@ static void check_secret(struct sql_session *session, const char *tail, size_t n
     size_t len = sizeof head - 1 + n;
     char *text = malloc(len);
     struct reply reply = {};
-    struct sql_statement *statement = NULL;
+    struct sql_statement *statement = nullptr;
     MUST(text);
     memcpy(text, head, sizeof head - 1);
     if (n) {
@@ -97,7 +97,7 @@ static void check_secret(struct sql_session *session, const char *tail, size_t n
 static void run_statement(struct sql_session *session, const uint8_t *p, size_t n)
 {
     struct reply reply = {};
-    struct sql_statement *statement = NULL;
+    struct sql_statement *statement = nullptr;
     char *text = (char *)fuzz_exact(p, n);
     check_tokens(text, n);
     if (sql_execute(session, text, n, &reply, &statement) == SQL_LOOP) {

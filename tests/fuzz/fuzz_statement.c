@@ -13,7 +13,7 @@ enum { VALUES_MAX = 8 };
 static void try_values(const struct packet *p, uint32_t caps, struct statement_value *values,
                        size_t n)
 {
-    if (statement_values(p, caps, values, n, NULL)) {
+    if (statement_values(p, caps, values, n, nullptr)) {
         return;
     }
     struct buf text;
@@ -59,8 +59,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const uint8_t *bytes;
         uint16_t parameter;
         size_t len;
-        (void)statement_id(&p, &id, NULL);
-        if (statement_long_data(&p, &parameter, &bytes, &len, NULL) == 0) {
+        (void)statement_id(&p, &id, nullptr);
+        if (statement_long_data(&p, &parameter, &bytes, &len, nullptr) == 0) {
             MUST(len == n - 7);
         }
         try_values(&p, caps, values, n_values);

@@ -14,8 +14,8 @@ static struct wire *pass_to_new_wire(struct wire *from, struct packet *p)
     struct wire *to = wire_new(1 << 24);
     struct buf *out = wire_output(from);
     wire_seq_check(to, false);
-    MUST(wire_feed(to, out->data, out->len, NULL) == 0);
-    MUST(wire_next(to, p, NULL) == 1);
+    MUST(wire_feed(to, out->data, out->len, nullptr) == 0);
+    MUST(wire_next(to, p, nullptr) == 1);
     wire_free(from);
     return to;
 }
@@ -24,14 +24,14 @@ static void try_ack(const struct packet *p)
 {
     struct semisync_ack a, b;
     struct packet q;
-    if (semisync_ack_parse(p, &a, NULL)) {
+    if (semisync_ack_parse(p, &a, nullptr)) {
         return;
     }
     MUST(p->seq == 0 && a.file[0]);
     struct wire *w = wire_new(1 << 24);
     MUST(semisync_ack_put(w, a.file, a.pos) == 0);
     w = pass_to_new_wire(w, &q);
-    MUST(semisync_ack_parse(&q, &b, NULL) == 0);
+    MUST(semisync_ack_parse(&q, &b, nullptr) == 0);
     MUST(a.pos == b.pos && !strcmp(a.file, b.file));
     wire_free(w);
 }
@@ -55,7 +55,7 @@ static void try_stream(const struct packet *p, bool semisync)
     MUST(stream_put_event(w, semisync, s.wants_ack, s.event, s.n) == 0);
     w = pass_to_new_wire(w, &q);
     MUST(q.len == p->len && !memcmp(q.data, p->data, p->len));
-    MUST(stream_parse(&q, semisync, &t, NULL) == 0 && t.kind == STREAM_EVENT &&
+    MUST(stream_parse(&q, semisync, &t, nullptr) == 0 && t.kind == STREAM_EVENT &&
          t.wants_ack == s.wants_ack);
     wire_free(w);
 }

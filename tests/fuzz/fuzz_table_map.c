@@ -32,9 +32,9 @@ static void check_payload(const struct event_format *f, const uint8_t *event, si
     struct event_payload payload;
     struct buf events;
     buf_init(&events, UNPACKED_MAX);
-    if (event_payload_read(f, event, n, &payload, NULL) == 0) {
+    if (event_payload_read(f, event, n, &payload, nullptr) == 0) {
         MUST(payload.n <= n);
-        (void)event_payload_unpack(&payload, &events, NULL);
+        (void)event_payload_unpack(&payload, &events, nullptr);
     }
     buf_free(&events);
 }
@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     f.post_header[EVENT_TABLE_MAP] = TABLE_MAP_HEAD;
     size_t n = EVENT_HEADER_SIZE + size - 1;
     uint8_t *event = calloc(1, n);
-    MUST(event != NULL);
+    MUST(event != nullptr);
     memcpy(event + EVENT_HEADER_SIZE, data + 1, size - 1);
     for (size_t i = 0; i < 4; i++) {
         event[SIZE_AT + i] = (uint8_t)(n >> (8 * i));

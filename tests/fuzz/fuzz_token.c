@@ -49,7 +49,7 @@ static void check_text(struct buf *text)
     if (token_parse(exact, &token)) {
         MUST(strspn(exact, "0123456789abcdefABCDEF") == 2 * TOKEN_BYTES);
         MUST(strlen(token.id) == TOKEN_ID_SIZE - 1 && IS_TERMINATED(token.member));
-        MUST(env_addr_parse(token.member, 0, &member, NULL) || IS_TERMINATED(member.host));
+        MUST(env_addr_parse(token.member, 0, &member, nullptr) || IS_TERMINATED(member.host));
     }
     free(exact);
 }
@@ -76,7 +76,7 @@ static int deliver(struct cur *in, struct tls *to, struct buf *wire, struct buf 
     size_t n = wire->len;
     uint8_t *exact = fuzz_exact(wire->data, n);
     buf_reset(wire);
-    int rv = tls_feed(to, exact, n, plain, wire, NULL);
+    int rv = tls_feed(to, exact, n, plain, wire, nullptr);
     free(exact);
     return rv;
 }
@@ -87,19 +87,19 @@ static void check_exchange(struct cur *in)
     bool has_key = cur_u8(in) & 1;
     fuzz_text(in, id, sizeof id);
     bool is_holder = has_key && !strcmp(id, "id"), is_undisturbed = !cur_left(in);
-    struct tls_ctx *members = tls_psk_ctx(true, MEMBERS_KEY, NULL),
-                   *guests = tls_guest_ctx(id, has_key ? TOKEN_KEY : WRONG_KEY, NULL);
-    struct tls *member = tls_server_new(members, NULL),
-               *holder = tls_client_new(guests, NULL, NULL);
+    struct tls_ctx *members = tls_psk_ctx(true, MEMBERS_KEY, nullptr),
+                   *guests = tls_guest_ctx(id, has_key ? TOKEN_KEY : WRONG_KEY, nullptr);
+    struct tls *member = tls_server_new(members, nullptr),
+               *holder = tls_client_new(guests, nullptr, nullptr);
     LOCAL_BUF(wire, TOKEN_MESSAGE_MAX);
     LOCAL_BUF(sent, TOKEN_MESSAGE_MAX);
     LOCAL_BUF(received, TOKEN_MESSAGE_MAX);
-    tls_accept_guests(member, find_token, NULL);
+    tls_accept_guests(member, find_token, nullptr);
     token_request_put(&sent, &(struct token_request){.address = "a:1"});
     int rv = deliver(in, holder, &wire, &received);
     rv = rv ? rv : deliver(in, member, &wire, &received);
     rv = rv ? rv : deliver(in, holder, &wire, &received);
-    if (!rv && tls_ready(holder) && !tls_write(holder, sent.data, sent.len, &wire, NULL)) {
+    if (!rv && tls_ready(holder) && !tls_write(holder, sent.data, sent.len, &wire, nullptr)) {
         deliver(in, member, &wire, &received);
     }
     MUST(!tls_ready(member) || (is_holder && !strcmp(tls_guest(member), id)));

@@ -28,8 +28,8 @@ static void fill_slot(struct cur *in, uint8_t *block, bool right)
 
 static void reopen_vote(struct env *env, uint64_t term, uint64_t voted)
 {
-    struct vote *vote = NULL;
-    MUST(vote_open(env, "/d", &vote, NULL) == 0);
+    struct vote *vote = nullptr;
+    MUST(vote_open(env, "/d", &vote, nullptr) == 0);
     MUST(vote_term(vote) == term && vote_for(vote) == voted);
     vote_close(vote);
 }
@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t flags = cur_u8(&in);
     static uint8_t blocks[2 * ENV_BLOCK];
     struct env *env = memory_env_new();
-    struct vote *vote = NULL;
+    struct vote *vote = nullptr;
     struct errmsg em = {.text = ""};
     memset(blocks, 0, sizeof blocks);
     fill_slot(&in, blocks, flags & 1);
@@ -73,8 +73,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t term = vote_term(vote), voted = vote_for(vote);
     vote_close(vote);
     reopen_vote(env, term, voted);
-    MUST(vote_open(env, "/d", &vote, NULL) == 0);
-    MUST(vote_store(vote, term + 1, 3, NULL) == 0);
+    MUST(vote_open(env, "/d", &vote, nullptr) == 0);
+    MUST(vote_store(vote, term + 1, 3, nullptr) == 0);
     vote_close(vote);
     reopen_vote(env, term + 1, 3);
     memory_env_free(env);

@@ -155,7 +155,7 @@ static void add_spare(struct layout *l, struct cur *in)
     fuzz_text(in, name, sizeof name);
     if (!strchr(name, '/')) {
         snprintf(path, sizeof path, "/d/%s%s", cur_u8(in) & 1 ? "spare-" : "wal-", name);
-        memory_env_put(l->env, path, NULL, 0, cur_u8(in) & 1 ? WAL_SEGMENT : 5);
+        memory_env_put(l->env, path, nullptr, 0, cur_u8(in) & 1 ? WAL_SEGMENT : 5);
     }
 }
 
@@ -191,7 +191,7 @@ static void check_same_records(const struct wal_found *a, const struct wal_found
  * write are whole, the write keeps them, and counts as torn until another write follows.) */
 static struct wal *reopen_wal(struct env *env, const struct wal_found *before)
 {
-    struct wal *wal = NULL;
+    struct wal *wal = nullptr;
     struct wal_found found = {};
     struct errmsg em = {.text = ""};
     int rc = wal_open(env, "/d", &wal, &found, &em);
@@ -210,7 +210,7 @@ static void check_opened_wal(struct env *env, struct wal *wal, struct wal_found 
     wal = reopen_wal(env, found);
     uint64_t next = found->first ? found->first + found->n : 1;
     struct wal_record record = {.index = next, .term = 9, .type = 1, .data = "12345678", .len = 8};
-    MUST(wal_append(wal, &record, 1, NULL) == 0);
+    MUST(wal_append(wal, &record, 1, nullptr) == 0);
     wal_close(wal);
     found->records = mem_grow(found->records, found->n + 1, sizeof *found->records);
     found->first = found->n ? found->first : next;
@@ -226,12 +226,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct env *env = memory_env_new();
     struct layout l = {
         .env = env, .bytes = mem_new(STORED_MAX), .write_no = 1, .size = WAL_SEGMENT};
-    struct wal *wal = NULL;
+    struct wal *wal = nullptr;
     struct wal_found found = {};
     struct errmsg em = {.text = ""};
     /* Spare segments. Without them the log would make its own, which takes long. */
-    memory_env_put(env, "/d/spare-900", NULL, 0, WAL_SEGMENT);
-    memory_env_put(env, "/d/spare-901", NULL, 0, WAL_SEGMENT);
+    memory_env_put(env, "/d/spare-900", nullptr, 0, WAL_SEGMENT);
+    memory_env_put(env, "/d/spare-901", nullptr, 0, WAL_SEGMENT);
     build_segments(&l, &in);
     uint32_t before = memory_env_digest(env, "/wal-");
     int rc = wal_open(env, "/d", &wal, &found, &em);

@@ -65,7 +65,7 @@ static struct node *node_find(const struct memory *m, const char *path)
 {
     bool found;
     size_t at = node_at(m, path, &found);
-    return found ? m->nodes[at] : NULL;
+    return found ? m->nodes[at] : nullptr;
 }
 
 static void node_put(struct memory *m, struct node *node)
@@ -101,7 +101,7 @@ static struct node *node_take(struct memory *m, const char *path)
     bool found;
     size_t at = node_at(m, path, &found);
     if (!found) {
-        return NULL;
+        return nullptr;
     }
     struct node *node = m->nodes[at];
     memmove(&m->nodes[at], &m->nodes[at + 1], (--m->n_nodes - at) * sizeof(struct node *));
@@ -205,7 +205,7 @@ static void memory_join(struct env *child)
 static void memory_post(struct env *to, struct env_msg *msg)
 {
     struct memory *m = memory_of(to);
-    msg->next = NULL;
+    msg->next = nullptr;
     *m->tail = msg;
     m->tail = &msg->next;
 }
@@ -447,7 +447,7 @@ const uint8_t *memory_env_get(struct env *env, const char *path, size_t *n)
     static const uint8_t nothing[1];
     const struct node *node = node_find(memory_of(env), path);
     *n = node ? node->n : 0;
-    return node ? (node->n ? node->data : nothing) : NULL;
+    return node ? (node->n ? node->data : nothing) : nullptr;
 }
 
 uint32_t memory_env_digest(struct env *env, const char *part)

@@ -123,7 +123,7 @@ struct memory_peer *memory_accept(struct env *env)
 {
     struct memory_net *net = memory_env_net(env);
     struct memory_peer *p = net->unaccepted;
-    net->unaccepted = p ? p->next : NULL;
+    net->unaccepted = p ? p->next : nullptr;
     return p;
 }
 
@@ -189,7 +189,7 @@ int memory_listen(struct env *env, const struct env_addr *addr,
 
 void memory_listener_close(struct env_listener *listener)
 {
-    memory_env_net(listener->head.env)->listener = NULL;
+    memory_env_net(listener->head.env)->listener = nullptr;
     mem_free(listener);
 }
 
@@ -264,8 +264,8 @@ void memory_stream_hand(struct env_stream *stream, const struct env_stream_handl
 void memory_stream_close(struct env_stream *stream)
 {
     struct memory_peer *p = stream->peer;
-    p->stream = NULL;
-    p->env = NULL;
+    p->stream = nullptr;
+    p->env = nullptr;
     p->closed = true;
     mem_free(stream);
     peer_unref(p);
@@ -309,7 +309,7 @@ void memory_timer_close(struct env_timer *timer)
 
 static struct memory_timer *timer_find_due(const struct memory_net *net, uint64_t until)
 {
-    struct memory_timer *first = NULL;
+    struct memory_timer *first = nullptr;
     for (struct memory_timer *t = net->timers; t; t = t->next) {
         if (t->runs && t->due <= until && (!first || t->due < first->due)) {
             first = t;

@@ -22,7 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static uint8_t *read_file(const char *path, size_t *size)
 {
     FILE *file = fopen(path, "rb");
-    uint8_t *data = NULL;
+    uint8_t *data = nullptr;
     long end = -1;
     if (file && fseek(file, 0, SEEK_END) == 0 && (end = ftell(file)) >= 0) {
         rewind(file);
@@ -64,7 +64,7 @@ static int try_archive(const char *path)
         if (size - at >= sizeof head) {
             memcpy(&head, data + at, sizeof head);
             at += sizeof head;
-            n = strtoul(head.size, NULL, 10);
+            n = strtoul(head.size, nullptr, 10);
         }
         if (n > size - at || memcmp(head.end, "`\n", 2) != 0) {
             tried = -1;

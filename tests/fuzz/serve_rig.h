@@ -91,9 +91,9 @@ static void put_log(void)
         put_log_event(&b, EVENT_GTID, gtid.data, gtid.len);
         put_log_event(&b, EVENT_QUERY, query, i == 3 ? LARGE : 40);
     }
-    store_file(rig.store, 1, 0, 1, "bin.000001", NULL);
+    store_file(rig.store, 1, 0, 1, "bin.000001", nullptr);
     store_write(rig.store, 2, EVENT_MAGIC_SIZE, b.data + EVENT_MAGIC_SIZE, b.len - EVENT_MAGIC_SIZE,
-                b.len, NULL, NULL, NULL);
+                b.len, nullptr, nullptr, nullptr);
     memory_env_run(rig.env);
     buf_free(&b);
     buf_free(&gtid);
@@ -130,7 +130,7 @@ static struct view *make_node_view(unsigned flags, size_t n_users)
         snprintf(v->users[i].host, sizeof v->users[i].host, "%%");
         v->users[i].roles = i == 0 ? ROLE_REPLICA | ROLE_MONITOR : ROLE_MONITOR;
         account_secret_set(&v->users[i].secret, "secret", 6);
-        v->users[i].relay = (struct account_relay){.is_on = rig.assignment != NULL,
+        v->users[i].relay = (struct account_relay){.is_on = rig.assignment != nullptr,
                                                    .password = "secret"};
     }
     return v;
@@ -153,8 +153,8 @@ static void start_node(unsigned flags,
     snprintf(rig.config.socket, sizeof rig.config.socket, "/s");
     rig.control = (struct control){
         .loop = rig.env, .config = &rig.config, .server_uuid = UUID, .server_id = 4711};
-    (void)env_make_dir(rig.env, "/", "d", NULL);
-    MUST(store_open(rig.env, "/d", NULL, &rig.store, &em) == 0);
+    (void)env_make_dir(rig.env, "/", "d", nullptr);
+    MUST(store_open(rig.env, "/d", nullptr, &rig.store, &em) == 0);
     rig.view = make_node_view(flags, 2);
     put_log();
     struct serve_host host = {.loop = rig.env,

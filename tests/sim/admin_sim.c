@@ -52,12 +52,12 @@ static void admin_disconnect(struct admin_run *run)
 {
     if (run->stream) {
         env_stream_close(run->stream);
-        run->stream = NULL;
+        run->stream = nullptr;
     }
     client_auth_free(run->auth);
-    run->auth = NULL;
+    run->auth = nullptr;
     wire_free(run->wire);
-    run->wire = NULL;
+    run->wire = nullptr;
     run->logged_in = false;
 }
 
@@ -113,7 +113,7 @@ static bool admin_take_packet(struct admin_run *run, const struct packet *p)
             return true;
         }
         if (run->admin->answered) {
-            run->admin->answered(run->admin->answered_arg, rv == RESULT_DONE ? NULL : em.text);
+            run->admin->answered(run->admin->answered_arg, rv == RESULT_DONE ? nullptr : em.text);
         }
         if (rv == RESULT_DONE || admin_was_done_before(run->result.code)) {
             env_log(run->env, ENV_INFO, "done: %s", run->admin->statements[run->admin->at]);
@@ -168,7 +168,7 @@ static void admin_connect(struct admin_run *run)
 {
     struct client_auth_opts opts = {.user = "root", .tls_mode = TLS_DISABLED, .local = true};
     struct env_addr addr;
-    int rv = env_addr_parse(run->admin->socket, 0, &addr, NULL);
+    int rv = env_addr_parse(run->admin->socket, 0, &addr, nullptr);
     CHECK(rv == 0);
     run->wire = wire_new(RESULT_MOST);
     run->auth = client_auth_new(&opts);
@@ -209,7 +209,7 @@ static void admin_process_stop(struct sim_process *process, void *arg)
     sim_exit(process);
 }
 
-static const struct sim_program admin_program = {admin_process_start, admin_process_stop, NULL};
+static const struct sim_program admin_program = {admin_process_start, admin_process_stop, nullptr};
 
 struct admin_sim *admin_sim_new(struct sim_host *host, const char *socket,
                                 const char *const *statements)
@@ -259,5 +259,5 @@ void admin_sim_watch(struct admin_sim *admin, void (*answered)(void *arg, const 
 bool admin_sim_done(void *admin)
 {
     const struct admin_sim *a = admin;
-    return a->statements[a->at] == NULL;
+    return a->statements[a->at] == nullptr;
 }

@@ -55,7 +55,7 @@ static bool cluster_operator_done(struct world *w)
 
 static bool cluster_has_leader(struct world *w)
 {
-    return world_leader(w) != NULL;
+    return world_leader(w) != nullptr;
 }
 
 static bool cluster_all_received(struct world *w)
@@ -385,27 +385,27 @@ struct plan {
 
 static struct plan cluster_read_options(int argc, char **argv)
 {
-    static const struct option names[] = {{"seed", required_argument, NULL, 's'},
-                                          {"count", required_argument, NULL, 'c'},
-                                          {"nodes", required_argument, NULL, 'n'},
-                                          {"flavour", required_argument, NULL, 'f'},
-                                          {"transactions", required_argument, NULL, 't'},
-                                          {"calm", no_argument, NULL, 'q'},
-                                          {"sick", no_argument, NULL, 'i'},
-                                          {"damage", no_argument, NULL, 'd'},
-                                          {"members", no_argument, NULL, 'j'},
-                                          {"archive", no_argument, NULL, 'r'},
-                                          {"memory", no_argument, NULL, 'y'},
-                                          {"old", no_argument, NULL, 'e'},
-                                          {"fate", required_argument, NULL, 'k'},
-                                          {"loss", no_argument, NULL, 'o'},
-                                          {"source-change", no_argument, NULL, 'a'},
-                                          {"mutate", required_argument, NULL, 'm'},
-                                          {"mutations", no_argument, NULL, 'l'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option names[] = {{"seed", required_argument, nullptr, 's'},
+                                          {"count", required_argument, nullptr, 'c'},
+                                          {"nodes", required_argument, nullptr, 'n'},
+                                          {"flavour", required_argument, nullptr, 'f'},
+                                          {"transactions", required_argument, nullptr, 't'},
+                                          {"calm", no_argument, nullptr, 'q'},
+                                          {"sick", no_argument, nullptr, 'i'},
+                                          {"damage", no_argument, nullptr, 'd'},
+                                          {"members", no_argument, nullptr, 'j'},
+                                          {"archive", no_argument, nullptr, 'r'},
+                                          {"memory", no_argument, nullptr, 'y'},
+                                          {"old", no_argument, nullptr, 'e'},
+                                          {"fate", required_argument, nullptr, 'k'},
+                                          {"loss", no_argument, nullptr, 'o'},
+                                          {"source-change", no_argument, nullptr, 'a'},
+                                          {"mutate", required_argument, nullptr, 'm'},
+                                          {"mutations", no_argument, nullptr, 'l'},
+                                          {"help", no_argument, nullptr, 'h'},
+                                          {nullptr, 0, nullptr, 0}};
     struct plan p = {.seed = 1, .count = 1};
-    for (int c; (c = getopt_long(argc, argv, "s:c:n:f:t:vh", names, NULL)) != -1;) {
+    for (int c; (c = getopt_long(argc, argv, "s:c:n:f:t:vh", names, nullptr)) != -1;) {
         switch (c) {
         case 's': p.seed = cluster_parse_number(optarg); break;
         case 'c': p.count = cluster_parse_number(optarg); break;

@@ -107,7 +107,7 @@ static void play_push(struct world *w)
     memcpy(record.archive.next_file, next.name, sizeof next.name);
     LOCAL_BUF(entry, ENTRY_MAX);
     entry_put_record(&entry, &record);
-    cluster_propose(leader->cluster, &entry, NULL, NULL);
+    cluster_propose(leader->cluster, &entry, nullptr, nullptr);
 }
 
 void cluster_play_archive(void *world)

@@ -112,7 +112,7 @@ static void check_fetch_was_needed(struct world *w, struct world_node *node, boo
 {
     const struct world_node *leader = world_leader(w);
     const struct raft_server *s =
-        leader ? configuration_find(&leader->cluster->core->raft.configuration, node->id) : NULL;
+        leader ? configuration_find(&leader->cluster->core->raft.configuration, node->id) : nullptr;
     uint64_t known = s ? rio_matched(leader->cluster->rio, s->id, s->address) : 0;
     bool fetches = fetch_progress(node->cluster->fetch).active;
     if (!known || leader == node || !node->committed || leader->cluster->rio->first_index > known) {
@@ -256,7 +256,7 @@ static void check_change(struct world *w, struct world_node *node)
  * reads them from its snapshot. Returns the index of the change; 0: there is none. */
 static uint64_t check_read_members(const struct rio *rio, struct raft_configuration *members)
 {
-    const struct rio_change *last = rio->n_changes ? &rio->changes[rio->n_changes - 1] : NULL;
+    const struct rio_change *last = rio->n_changes ? &rio->changes[rio->n_changes - 1] : nullptr;
     raft_configuration_init(members);
     if (last) {
         return configuration_decode(last->data, last->n, members) ? 0 : last->index;
@@ -271,8 +271,8 @@ static void check_own_members(struct world *w, struct world_node *node)
 {
     struct raft *raft = &node->cluster->core->raft;
     const struct rio *rio = node->cluster->rio;
-    const struct rio_change *last = rio->n_changes ? &rio->changes[rio->n_changes - 1] : NULL;
-    const void *data = last ? last->data : NULL;
+    const struct rio_change *last = rio->n_changes ? &rio->changes[rio->n_changes - 1] : nullptr;
+    const void *data = last ? last->data : nullptr;
     uint64_t index = last ? last->index : rio->has_snapshot ? rio->snapshot.configuration_index : 0;
     struct raft_configuration logged;
     if (raft->state == RAFT_UNAVAILABLE || rio_writing(rio) || rio->put.busy ||
@@ -344,7 +344,7 @@ void cluster_check_step(struct world *w)
 void cluster_check_ack(void *arg, size_t txns, const char *how)
 {
     struct world *w = arg;
-    const struct history_txn *t = txns ? &w->history->txns[txns - 1] : NULL;
+    const struct history_txn *t = txns ? &w->history->txns[txns - 1] : nullptr;
     uint64_t sent = sim_now(w->sim) > LEAST_LATENCY ? sim_now(w->sim) - LEAST_LATENCY : 0;
     if (t && !ledger_has(w->ledger, t->file, t->end, sent)) {
         char text[600];
@@ -448,7 +448,7 @@ bool cluster_files_are_whole(struct world *w, size_t i, struct errmsg *em)
 static size_t check_count_files(const struct world *w, const struct world_node *node)
 {
     const struct state_file *newest = node->cluster ? state_file(cluster_state(node->cluster))
-                                                    : NULL;
+                                                    : nullptr;
     size_t file;
     return newest && history_find(w->history, newest->name, &file) ? file + 1 : 0;
 }

@@ -79,7 +79,7 @@ static size_t find_last_write(struct world *w, size_t i, struct choice *file, st
 {
     struct wal_header header;
     size_t last = 0;
-    *file = choose_file(w->node_hosts[i], "/data/raft", "wal-", NULL);
+    *file = choose_file(w->node_hosts[i], "/data/raft", "wal-", nullptr);
     CHECK(!sim_host_read(w->node_hosts[i], file->path, b) &&
           wal_header_get(b->data, b->len, &header));
     for (size_t at = ENV_BLOCK; at < b->len; at += ENV_BLOCK) {
@@ -117,7 +117,7 @@ static void damage_end_of_log(struct world *w, size_t i, bool may_delete)
 
 static bool has_leader(struct world *w)
 {
-    return world_leader(w) != NULL;
+    return world_leader(w) != nullptr;
 }
 
 static bool is_acknowledged(struct world *w)
@@ -137,7 +137,7 @@ bool cluster_is_repaired(struct world *w)
             return false;
         }
     }
-    return leader != NULL;
+    return leader != nullptr;
 }
 
 static void expect(struct world *w, bool (*done)(struct world *w), unsigned seconds,
@@ -367,7 +367,7 @@ void cluster_damage_stories(struct world *w)
 static bool has_alarm_about_watched(void *arg)
 {
     struct world *w = arg;
-    const struct state *s = world_leader(w) ? world_leader(w)->cluster->state : NULL;
+    const struct state *s = world_leader(w) ? world_leader(w)->cluster->state : nullptr;
     LOCAL_STR(node) = mem_printf("node %zu ", w->watched + 1);
     return s && s->n_alarms && s->alarms[s->n_alarms - 1].kind == ALARM_COMMITS_LOST &&
            strstr(s->alarms[s->n_alarms - 1].text, node);
@@ -417,7 +417,7 @@ void cluster_lose_commits(struct world *w)
     LOCAL_STR(name) = mem_printf("1.%s.%llu", w->history->files[last->file]->name,
                                  (unsigned long long)last->end);
     LOCAL_STR(binlog) = mem_printf("/data/binlog/1/%s", w->history->files[last->file]->name);
-    if (!has_last_transaction(w, host, choose_file(host, "/data/salvage", name, NULL).path) &&
+    if (!has_last_transaction(w, host, choose_file(host, "/data/salvage", name, nullptr).path) &&
         !has_last_transaction(w, host, binlog)) {
         sim_fail(w->sim, "node%zu has erased the last copy of a commit", r.leader + 1);
     }

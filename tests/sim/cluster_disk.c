@@ -34,7 +34,7 @@ void cluster_bad_disk(struct world *w)
         return;
     }
     const struct fault_kind *kind = &fault_kinds[rng_below(w->rng, fault_kinds_n)];
-    const char *file = rng_chance(w->rng, 30) ? NULL
+    const char *file = rng_chance(w->rng, 30) ? nullptr
                                               : fault_files[rng_below(w->rng, fault_files_n)];
     uint64_t k = rng_between(w->rng, 1, file ? 3 : 40);
     sim_note(w->sim, "fault: node%zu: %s of %s at call %" PRIu64, i + 1, kind->name,
@@ -56,7 +56,7 @@ void cluster_bad_disk(struct world *w)
         fault_check_told(host);
     }
     w->faults += sim_struck(host)->times > 0;
-    sim_fault(host, NULL);
+    sim_fault(host, nullptr);
     if (rng_chance(w->rng, 40)) { /* a loss of power loses what a failed sync did not save */
         w->node_crashes++;
         sim_crash(host, SIM_POWER);

@@ -322,7 +322,7 @@ static bool nodes_are_level(struct world *w)
             return false;
         }
     }
-    return leader != NULL;
+    return leader != nullptr;
 }
 
 static bool new_node_leads(struct world *w)
@@ -412,7 +412,7 @@ static void cut_leader_off(struct world *w)
 static bool leader_has_part_of_txn(struct world *w)
 {
     struct world_node *leader = world_leader(w);
-    const struct state *state = leader ? cluster_state(leader->cluster) : NULL;
+    const struct state *state = leader ? cluster_state(leader->cluster) : nullptr;
     return state && state_file(state) && state_file(state)->size > state->boundary;
 }
 
@@ -478,7 +478,7 @@ void cluster_check_moved(void *arg, const char *error)
         return;
     }
     w->moved += !error;
-    w->not_moved += error != NULL;
+    w->not_moved += error != nullptr;
     if (!error && !led && w->nodes[w->moved_to].cluster) {
         sim_fail(w->sim, "%s was answered with OK, and node%zu has not led since", w->move,
                  w->moved_to + 1);

@@ -229,7 +229,7 @@ void ledger_started(struct ledger *l, size_t node)
     struct ledger_entry *before = log->entries;
     size_t n = log->n;
     struct reading r = {.ledger = l, .log = log, .before = before, .n_before = n};
-    log->entries = before && n ? mem_dup(before, n * sizeof *before) : NULL;
+    log->entries = before && n ? mem_dup(before, n * sizeof *before) : nullptr;
     log->room = n;
     disk_list(sim_host_disk(log->host), LOG_DIR, ledger_read_segment, &r);
     for (size_t i = 0; i < log->n && i < n; i++) {
@@ -254,7 +254,7 @@ void ledger_crashed(struct ledger *l, size_t node)
 void ledger_installed(struct ledger *l, size_t node, uint64_t index, uint64_t term)
 {
     struct node_log *log = &l->logs[node];
-    const struct node_log *from = NULL;
+    const struct node_log *from = nullptr;
     if (ledger_term(l, node, index) == term) {
         return;
     }
@@ -343,7 +343,7 @@ static uint64_t ledger_majority_since(const struct ledger *l, size_t index, uint
 
 static bool ledger_majority_has(const struct ledger *l, size_t index, uint64_t term, uint64_t when)
 {
-    const struct ledger_entry *kept = index <= l->n_kept ? &l->kept[index - 1] : NULL;
+    const struct ledger_entry *kept = index <= l->n_kept ? &l->kept[index - 1] : nullptr;
     return ledger_majority_since(l, index, term) <= when ||
            (kept && kept->term == term && kept->durable <= when);
 }
@@ -397,7 +397,7 @@ void ledger_set_back(struct ledger *l, size_t node, uint64_t snapshot)
     struct node_log *log = &l->logs[node];
     ledger_keep_committed(l, log);
     mem_free(log->lost);
-    log->lost = log->n ? mem_dup(log->entries, log->n * sizeof *log->entries) : NULL;
+    log->lost = log->n ? mem_dup(log->entries, log->n * sizeof *log->entries) : nullptr;
     log->n_lost = log->n;
     log->n = log->n < snapshot ? log->n : (size_t)snapshot;
 }
@@ -431,7 +431,7 @@ void ledger_print(const struct ledger *l, size_t file, uint64_t pos, char *text,
     for (size_t i = 0; i < l->n; i++) {
         const struct node_log *log = &l->logs[i];
         size_t index = ledger_find_entry(log, file, pos);
-        const struct ledger_entry *e = index ? &log->entries[index - 1] : NULL;
+        const struct ledger_entry *e = index ? &log->entries[index - 1] : nullptr;
         int n = snprintf(text + at, size - at,
                          "%s%s: last entry %zu, this one %zu of term %" PRIu64
                          " durable since %" PRId64 " us",

@@ -183,7 +183,7 @@ static bool loss_run_until(struct loss *l, bool (*done)(struct loss *l), uint64_
 static void loss_run(struct loss *l, uint64_t ns)
 {
     uint64_t end = sim_now(l->w.sim) + ns;
-    loss_run_until(l, NULL, ns);
+    loss_run_until(l, nullptr, ns);
     if (sim_now(l->w.sim) < end) {
         sim_run(l->w.sim, end - sim_now(l->w.sim));
     }
@@ -191,7 +191,7 @@ static void loss_run(struct loss *l, uint64_t ns)
 
 static bool loss_has_leader(struct loss *l)
 {
-    return world_leader(&l->w) != NULL;
+    return world_leader(&l->w) != nullptr;
 }
 
 static void loss_await_leader(struct loss *l)
@@ -276,7 +276,7 @@ static void loss_take_step(struct loss *l, const char *words)
     snprintf(l->change, sizeof l->change, "ALTER SOURCE CHANGE %u RUNNER 1 %s", l->source_changes,
              words);
     l->statements[0] = l->change;
-    l->statements[1] = NULL;
+    l->statements[1] = nullptr;
     loss_run_statements(l);
     if (rng_chance(l->w.rng, 30)) {
         loss_inject_fault(l);
@@ -309,7 +309,7 @@ static void loss_make_world(struct loss *l, uint64_t seed, const struct world_op
     struct world *w = &l->w;
     world_make(w, seed, options);
     source_sim_witness(w->source, cluster_check_ack, w);
-    source_sim_floor(w->source, NULL, NULL);
+    source_sim_floor(w->source, nullptr, nullptr);
     l->sources[0] = w->source;
     l->expect.history = w->history;
     l->promised = gtid_set_new(w->history->flavour);
@@ -410,7 +410,7 @@ static void loss_replicate(struct loss *l, struct history *to, const struct hist
 static size_t loss_count_held(struct loss *l, const struct history *h)
 {
     struct world_node *leader = world_leader(&l->w);
-    const struct gtid_set *held = leader ? cluster_state(leader->cluster)->executed : NULL;
+    const struct gtid_set *held = leader ? cluster_state(leader->cluster)->executed : nullptr;
     size_t n = 0;
     while (held && n < h->n_txns && gtid_set_contains(held, &h->txns[n].gtid)) {
         n++;
@@ -697,7 +697,7 @@ static void loss_return_as_replica(struct loss *l, size_t i)
     l->old[i] = (struct expectation){.history = errant ? source_sim_history(l->sources[i])
                                                        : l->expect.history,
                                      .most = errant ? h->n_txns : 0,
-                                     .then = errant && !refused ? l->expect.history : NULL,
+                                     .then = errant && !refused ? l->expect.history : nullptr,
                                      .common = l->common[l->now]};
     l->returned[i] = loss_replica_new(l, l->returned_hosts[i], 900 + (uint32_t)i, &l->old[i],
                                       refused);
@@ -751,7 +751,7 @@ static bool loss_same_states(struct loss *l)
 {
     for (unsigned i = 0; i < l->w.n_nodes; i++) {
         const struct cluster *c = l->w.nodes[i].cluster;
-        const struct gtid_set *held = c ? cluster_state(c)->executed : NULL;
+        const struct gtid_set *held = c ? cluster_state(c)->executed : nullptr;
         if (!held || !gtid_set_equal(held, source_sim_history(loss_source(l))->executed)) {
             return false;
         }

@@ -32,7 +32,7 @@ enum { ASK_S = 3, PLANS_S = 240, REFUSED_S = 10 };
  * term. */
 void cluster_check_members(struct world *w)
 {
-    const struct cluster *leader = NULL;
+    const struct cluster *leader = nullptr;
     bool votes[WORLD_NODES] = {false};
     for (unsigned i = 0; i < w->n_nodes; i++) {
         const struct cluster *c = w->nodes[i].cluster;
@@ -59,7 +59,7 @@ void cluster_check_members(struct world *w)
 static const struct cluster *members_leader(struct world *w)
 {
     struct world_node *leader = world_leader(w);
-    return leader ? leader->cluster : NULL;
+    return leader ? leader->cluster : nullptr;
 }
 
 static bool members_no_plans(struct world *w)
@@ -144,7 +144,7 @@ static uint64_t members_known_index(const struct world *w, size_t i)
         const struct cluster *c = w->nodes[k].cluster;
         const struct raft_server *s = k != i && c && sim_host_process(w->node_hosts[k])
                                           ? world_member(&w->nodes[i], c)
-                                          : NULL;
+                                          : nullptr;
         uint64_t held = s ? rio_held(c->rio, s->id, s->address) : 0;
         most = held > most ? held : most;
     }

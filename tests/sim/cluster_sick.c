@@ -61,7 +61,7 @@ static bool leader_reports(struct world *w, enum problem_kind kind)
     while (p && p->kind != kind) {
         p = p->next;
     }
-    return p != NULL;
+    return p != nullptr;
 }
 
 /* ---- disks ---- */

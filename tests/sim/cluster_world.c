@@ -25,18 +25,18 @@ static const char *const set_up_statements[] = {
     "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD
     "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on'",
     "START REPLICA",
-    NULL};
+    nullptr};
 static const char *const purge_statements[] = {"SET GLOBAL holdfast_replica_margin = '1M'",
                                                "SET GLOBAL holdfast_replica_grace = 2",
-                                               "PURGE BINARY LOGS BEFORE NOW()", NULL};
-static const char *const forced_statements[] = {"PURGE MASTER LOGS BEFORE NOW() FORCE", NULL};
+                                               "PURGE BINARY LOGS BEFORE NOW()", nullptr};
+static const char *const forced_statements[] = {"PURGE MASTER LOGS BEFORE NOW() FORCE", nullptr};
 
 /* ---- a node's process ---- */
 
 static void world_process_start(struct sim_process *process, struct env *env, void *arg)
 {
     struct world_node *node = arg;
-    struct daemon *daemon = NULL;
+    struct daemon *daemon = nullptr;
     struct errmsg em;
     int rv = daemon_start(env, &node->config, &daemon, &em);
     sim_process_set(process, daemon); /* after a failure too: a leak checker finds it there */
@@ -65,7 +65,7 @@ static void world_process_stop(struct sim_process *process, void *arg)
 {
     struct world_node *node = arg;
     if (!sim_process_is_ghost(process)) {
-        node->cluster = NULL;
+        node->cluster = nullptr;
         node->led = false;
     }
     daemon_stop(sim_process_get(process), world_process_stopped, process);
@@ -73,12 +73,12 @@ static void world_process_stop(struct sim_process *process, void *arg)
 
 static void world_forget_process(struct world_node *node)
 {
-    node->cluster = NULL;
+    node->cluster = nullptr;
     node->led = false;
     node->n_checked = node->n_counted = 0;
     node->index = 0;
     gtid_set_free(node->counted);
-    node->counted = NULL;
+    node->counted = nullptr;
     ledger_crashed(node->world->ledger, node->number);
 }
 
@@ -154,7 +154,7 @@ void world_node_anew(struct world *w, size_t i, uint64_t id)
     sim_forget_words(w->nodes[i].host);
     w->nodes[i].id = id;
     w->nodes[i].lost = w->nodes[i].asked = w->nodes[i].replaced = w->nodes[i].away = false;
-    w->nodes[i].successor = NULL;
+    w->nodes[i].successor = nullptr;
     world_configure_node(w, &w->nodes[i]);
     w->nodes[i].config.snapshot_bytes = snapshot_bytes;
 }
@@ -164,14 +164,15 @@ const struct raft_server *world_member(const struct world_node *node, const stru
 {
     const struct raft_server *s = configuration_find(&c->core->raft.configuration, node->id);
     size_t n = strlen(sim_host_name(node->host));
-    return s && !strncmp(s->address, sim_host_name(node->host), n) && s->address[n] == ':' ? s
-                                                                                           : NULL;
+    return s && !strncmp(s->address, sim_host_name(node->host), n) && s->address[n] == ':'
+               ? s
+               : nullptr;
 }
 
 bool world_is_member(struct world *w, size_t i, bool voter)
 {
     struct world_node *leader = world_leader(w);
-    const struct raft_server *s = leader ? world_member(&w->nodes[i], leader->cluster) : NULL;
+    const struct raft_server *s = leader ? world_member(&w->nodes[i], leader->cluster) : nullptr;
     return s && (!voter || s->role == RAFT_VOTER);
 }
 
@@ -290,7 +291,7 @@ static void world_make_replicas(struct world *w)
                                         .ceiling = world_count_durable,
                                         .ceiling_arg = w,
                                         .oldest = world_has_purges(w) && !w->archive ? world_oldest
-                                                                                     : NULL,
+                                                                                     : nullptr,
                                         .oldest_arg = w,
                                         /* nodes that crash forget which replicas were connected */
                                         .forced = true};
@@ -358,10 +359,10 @@ void world_free(struct world *w)
 {
     w->archive = false;
     admin_sim_free(w->steward);
-    sim_see_writes(w->sim, NULL, NULL);
+    sim_see_writes(w->sim, nullptr, nullptr);
     ledger_free(w->ledger);
     sim_free(w->sim);
-    sim_catch_abort(NULL);
+    sim_catch_abort(nullptr);
     source_sim_free(w->source);
     for (unsigned i = 0; i < w->n_nodes; i++) {
         mem_free(w->nodes[i].checked);
@@ -377,7 +378,7 @@ void world_free(struct world *w)
 
 struct world_node *world_leader(struct world *w)
 {
-    struct world_node *leader = NULL;
+    struct world_node *leader = nullptr;
     for (unsigned i = 0; i < w->n_nodes; i++) {
         struct world_node *node = &w->nodes[i];
         if (node->cluster && cluster_leading(node->cluster) &&
@@ -411,6 +412,6 @@ bool world_until(struct world *w, bool (*done)(struct world *w), uint64_t ns)
 void world_run(struct world *w, uint64_t ns)
 {
     uint64_t end = sim_now(w->sim) + ns;
-    world_until(w, NULL, ns);
+    world_until(w, nullptr, ns);
     sim_run(w->sim, end - sim_now(w->sim));
 }

@@ -88,9 +88,9 @@ static struct disk_op *disk_change_names(struct disk_node *dir, uint64_t now, co
 {
     struct disk_op *op = disk_op_add(dir, now, DISK_NEVER);
     op->name[0] = mem_str(a);
-    op->node[0] = a_node ? disk_node_ref(a_node) : NULL;
+    op->node[0] = a_node ? disk_node_ref(a_node) : nullptr;
     op->name[1] = mem_str(b);
-    op->node[1] = b_node ? disk_node_ref(b_node) : NULL;
+    op->node[1] = b_node ? disk_node_ref(b_node) : nullptr;
     disk_op_names(&dir->names_cur, op);
     return op;
 }
@@ -119,7 +119,7 @@ int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, 
         return E_NOTFOUND;
     }
     *out = disk_node_new(false);
-    disk_change_names(dir, now, name, *out, NULL, NULL);
+    disk_change_names(dir, now, name, *out, nullptr, nullptr);
     return 0;
 }
 
@@ -141,7 +141,7 @@ int disk_mkdir(struct disk *disk, const char *path, uint64_t now)
         return E_EXISTS;
     }
     struct disk_node *node = disk_node_new(true);
-    disk_change_names(dir, now, name, node, NULL, NULL);
+    disk_change_names(dir, now, name, node, nullptr, nullptr);
     disk_node_unref(node);
     return 0;
 }
@@ -166,10 +166,10 @@ int disk_rename(struct disk *disk, const char *from, const char *to, uint64_t no
         return E_EXISTS;
     }
     if (from_dir == to_dir && strcmp(from_name, to_name) != 0) {
-        disk_change_names(from_dir, now, from_name, NULL, to_name, node);
+        disk_change_names(from_dir, now, from_name, nullptr, to_name, node);
     } else if (from_dir != to_dir) {
-        struct disk_op *there = disk_change_names(to_dir, now, to_name, node, NULL, NULL);
-        there->twin = disk_change_names(from_dir, now, from_name, NULL, NULL, NULL);
+        struct disk_op *there = disk_change_names(to_dir, now, to_name, node, nullptr, nullptr);
+        there->twin = disk_change_names(from_dir, now, from_name, nullptr, nullptr, nullptr);
         there->twin->twin = there;
     }
     return 0;
@@ -190,7 +190,7 @@ int disk_unlink(struct disk *disk, const char *path, uint64_t now)
     if (node->is_dir && (node == disk->root || node->names_cur.n > 0)) {
         return E_INVALID;
     }
-    disk_change_names(dir, now, name, NULL, NULL, NULL);
+    disk_change_names(dir, now, name, nullptr, nullptr, nullptr);
     return 0;
 }
 

@@ -42,7 +42,7 @@ static void image_keep_sectors(struct image *image, struct pages *p, const struc
         uint64_t next = (at / sector + 1) * sector;
         size_t k = (size_t)((next < end ? next : end) - at);
         if (rng_chance(image->rng, 50)) {
-            pages_write(p, op->data ? op->data + (at - op->at) : NULL, k, at);
+            pages_write(p, op->data ? op->data + (at - op->at) : nullptr, k, at);
         } else if (prefix) {
             return;
         }
@@ -79,7 +79,7 @@ static void image_after_power_loss(struct image *image, const struct disk_node *
         if (to->is_dir) {
             struct disk_op mapped = *op;
             for (int i = 0; i < 2; i++) {
-                mapped.node[i] = op->node[i] ? image_copy_node(image, op->node[i]) : NULL;
+                mapped.node[i] = op->node[i] ? image_copy_node(image, op->node[i]) : nullptr;
             }
             disk_op_names(&to->names_base, &mapped);
         } else if (!safe && mode == KEEP_SECTORS && !op->is_truncate) {
@@ -107,7 +107,8 @@ static void image_after_process_death(struct image *image, const struct disk_nod
             copy->twin->twin = copy;
         }
         for (int i = 0; i < 2; i++) {
-            copy->node[i] = op->node[i] ? disk_node_ref(image_copy_node(image, op->node[i])) : NULL;
+            copy->node[i] = op->node[i] ? disk_node_ref(image_copy_node(image, op->node[i]))
+                                        : nullptr;
         }
     }
 }
@@ -170,7 +171,7 @@ static void image_drop_references(struct image *image, struct disk_node *node)
         }
     }
     disk_node_unref(node->copy);
-    node->copy = NULL;
+    node->copy = nullptr;
 }
 
 struct disk *disk_image(struct disk *disk, uint64_t now, bool power_lost, struct rng *rng)

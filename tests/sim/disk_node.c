@@ -33,14 +33,14 @@ struct disk_node *disk_names_get(const struct disk_names *names, const char *nam
 {
     bool found;
     size_t i = names_find(names, name, &found);
-    return found ? names->v[i].node : NULL;
+    return found ? names->v[i].node : nullptr;
 }
 
 void disk_names_set(struct disk_names *names, const char *name, struct disk_node *node)
 {
     bool found;
     size_t i = names_find(names, name, &found);
-    struct disk_node *old = found ? names->v[i].node : NULL;
+    struct disk_node *old = found ? names->v[i].node : nullptr;
     if (node && found) {
         names->v[i].node = disk_node_ref(node);
     } else if (node) {
@@ -85,7 +85,7 @@ struct disk_op *disk_op_copy(struct disk_node *to, const struct disk_op *op)
     copy->is_truncate = op->is_truncate;
     copy->at = op->at;
     copy->n = op->n;
-    copy->data = op->data ? mem_dup(op->data, op->n) : NULL;
+    copy->data = op->data ? mem_dup(op->data, op->n) : nullptr;
     copy->name[0] = mem_str(op->name[0]);
     copy->name[1] = mem_str(op->name[1]);
     return copy;
@@ -112,7 +112,7 @@ void disk_op_names(struct disk_names *names, const struct disk_op *op)
 static void op_free(struct disk_op *op)
 {
     if (op->twin) {
-        op->twin->twin = NULL;
+        op->twin->twin = nullptr;
     }
     mem_free(op->data);
     for (int i = 0; i < 2; i++) {
@@ -189,7 +189,7 @@ void disk_write(struct disk *disk, struct disk_node *node, const void *data, siz
     struct disk_op *op = disk_op_add(node, now, durable);
     op->at = at;
     op->n = n;
-    op->data = only_zeros(data, n) ? NULL : mem_dup(data, n);
+    op->data = only_zeros(data, n) ? nullptr : mem_dup(data, n);
     disk_op_file(&node->cur, op);
 }
 

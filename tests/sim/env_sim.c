@@ -45,7 +45,7 @@ void sim_env_run(struct sim *sim, struct event *event)
         events_wait(&sim->events, event);
         return;
     }
-    env->held = NULL;
+    env->held = nullptr;
     env->clock = event->time;
     sim_hash_add(sim, event->time ^ (uint64_t)env->process->host->id << 56 ^
                           (uint64_t)env->id << 48 ^ (uint64_t)event->kind << 40);
@@ -60,8 +60,8 @@ void sim_env_run(struct sim *sim, struct event *event)
     /* longjmp may have destroyed `env`. sim->current still has it: op_join changes it only for a
      * while. */
     env = sim->current;
-    sim->current = NULL;
-    sim->unwind = NULL;
+    sim->current = nullptr;
+    sim->unwind = nullptr;
     sim_env_spend(env);
     events_next(&sim->events, env);
 }
@@ -171,7 +171,7 @@ static void op_join(struct env *env)
         child->clock = parent->clock;
     }
     sim->current = child;
-    while ((event = events_take_for(&sim->events, child)) != NULL) {
+    while ((event = events_take_for(&sim->events, child)) != nullptr) {
         void (*fn)(void *) = event->fn;
         void *arg = event->arg;
         if (child->clock < event->time) {
@@ -193,7 +193,7 @@ static void op_join(struct env *env)
 static void run_msg(void *arg)
 {
     struct env_msg *msg = arg;
-    msg->next = NULL;
+    msg->next = nullptr;
     msg->run(msg);
 }
 
@@ -252,7 +252,7 @@ static void op_timer_open(struct env_timer *timer)
 static void timer_due(void *arg)
 {
     struct sim_timer *t = arg;
-    t->event = NULL;
+    t->event = nullptr;
     t->timer->fired(t->timer);
 }
 
@@ -261,7 +261,7 @@ static void op_timer_stop(struct env_timer *timer)
     struct sim_timer *t = timer->impl;
     if (t->event) {
         events_cancel(&sim_env_of(timer->env)->process->sim->events, t->event);
-        t->event = NULL;
+        t->event = nullptr;
     }
 }
 

@@ -103,7 +103,7 @@ static void events_hold(struct events *events, struct event *event, uint64_t tim
 /* The waiting event of this env has left the heap. The next one takes its place. */
 static void events_hold_next(struct events *events, struct sim_env *env, uint64_t time)
 {
-    env->held = NULL;
+    env->held = nullptr;
     while (env->waiting && !env->held) {
         struct event *event = env->waiting;
         env->waiting = event->next;
@@ -123,7 +123,7 @@ void events_wait(struct events *events, struct event *event)
         return;
     }
     event->place = SIZE_MAX; /* waiting events are in the order in which they were due */
-    event->next = NULL;
+    event->next = nullptr;
     if (env->waiting) {
         env->waiting_last->next = event;
     } else {
@@ -162,12 +162,12 @@ void events_cancel(struct events *events, struct event *event)
 
 struct event *events_take(struct events *events)
 {
-    return events->n > 0 ? events_take_at(events, 0) : NULL;
+    return events->n > 0 ? events_take_at(events, 0) : nullptr;
 }
 
 const struct event *events_first(struct events *events)
 {
-    return events->n > 0 ? events->heap[0] : NULL;
+    return events->n > 0 ? events->heap[0] : nullptr;
 }
 
 /* The event that is held comes first; the others that wait were due later. */
@@ -180,7 +180,7 @@ struct event *events_take_for(struct events *events, struct sim_env *env)
             best = i;
         }
     }
-    struct event *event = best == SIZE_MAX ? NULL : events_take_at(events, best);
+    struct event *event = best == SIZE_MAX ? nullptr : events_take_at(events, best);
     if (event && env->held == event) {
         events_hold_next(events, env, event->time);
     }
@@ -211,7 +211,7 @@ void events_drop_for(struct events *events, struct sim_env *env)
         sift_down(events, i - 1);
     }
     events_free_list(env->waiting);
-    env->held = env->waiting = NULL;
+    env->held = env->waiting = nullptr;
 }
 
 void events_free(struct events *events)

@@ -39,7 +39,7 @@ const struct fault_kind *fault_kind_find(const char *name)
             return &fault_kinds[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void fault_plan(struct sim_host *host, const struct fault_kind *kind, const char *file, uint64_t k)

@@ -135,7 +135,7 @@ static int files_set_error(struct errmsg *em, int code, const char *verb, const 
 
 static bool files_will_create(struct env *env, const char *path, int flags)
 {
-    struct disk_node *node = NULL;
+    struct disk_node *node = nullptr;
     struct disk *disk = files_process(env)->disk;
     if (!(flags & ENV_CREATE) || disk_open(disk, path, false, false, 0, &node)) {
         return flags & ENV_CREATE;
@@ -150,7 +150,7 @@ int sim_open(struct env *env, const char *path, int flags, struct env_file **fil
     struct call call = call_begin(files_process(env), SIM_OPEN, path, 5 * US, 60 * US, 0,
                                   files_will_create(env, path, flags));
     struct disk *disk = call.process->disk;
-    struct disk_node *node = NULL;
+    struct disk_node *node = nullptr;
     int rv = call.code;
     if (!rv) {
         rv = disk_open(disk, path, flags & ENV_CREATE, flags & ENV_EXCL, call.begun, &node);
@@ -264,7 +264,7 @@ void sim_close(struct env_file *file)
 
 const char *files_first_open(const struct sim_process *process)
 {
-    return process->files ? process->files->path : NULL;
+    return process->files ? process->files->path : nullptr;
 }
 
 int sim_rename(struct env *env, const char *from, const char *to, struct errmsg *em)

@@ -188,7 +188,7 @@ static void history_free_file(struct history_file *f)
  * set. */
 static void history_put_gtids(struct history *h, bool restart)
 {
-    const struct history_txn *last = h->n_txns ? &h->txns[h->n_txns - 1] : NULL;
+    const struct history_txn *last = h->n_txns ? &h->txns[h->n_txns - 1] : nullptr;
     struct gtid_set *said = gtid_set_copy(h->logged);
     if (h->flavour == FLAVOUR_MYSQL && !restart && h->n_files % 3 == 0 && last &&
         last->file + 2 == h->n_files) {
@@ -468,7 +468,7 @@ struct history_file *history_find(struct history *h, const char *name, size_t *i
             return h->files[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t history_txn_of(const struct history *h, const struct gtid *gtid)
@@ -507,7 +507,7 @@ bool history_is_boundary(const struct history *h, size_t file, uint64_t pos)
     }
     while (at < pos && at + EVENT_HEADER_SIZE <= bytes->len) {
         struct event_header header;
-        if (event_peek(bytes->data + at, bytes->len - (size_t)at, &header, NULL)) {
+        if (event_peek(bytes->data + at, bytes->len - (size_t)at, &header, nullptr)) {
             return false;
         }
         at += header.size;

@@ -131,6 +131,6 @@ void sim_catch_abort(struct sim *sim)
         }
     }
     if (__sanitizer_set_death_callback) {
-        __sanitizer_set_death_callback(sim ? log_dump_caught : NULL);
+        __sanitizer_set_death_callback(sim ? log_dump_caught : nullptr);
     }
 }

@@ -87,13 +87,14 @@ static const char *const set_up_statements[] = {
     "', SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD
     "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on'",
     "START REPLICA",
-    NULL};
+    nullptr};
 
 /* All purges of a run use the same statements. With a small margin there are files to purge. */
 static const char *const purge_statements[] = {"SET GLOBAL holdfast_replica_margin = '1M'",
                                                "SET GLOBAL holdfast_replica_grace = 2",
-                                               "PURGE BINARY LOGS BEFORE NOW()", NULL};
-static const char *const forced_purge_statements[] = {"PURGE MASTER LOGS BEFORE NOW() FORCE", NULL};
+                                               "PURGE BINARY LOGS BEFORE NOW()", nullptr};
+static const char *const forced_purge_statements[] = {"PURGE MASTER LOGS BEFORE NOW() FORCE",
+                                                      nullptr};
 
 /* ---- the world ---- */
 
@@ -194,7 +195,7 @@ static void make_world(struct world *w, uint64_t seed, const struct options *opt
 static void free_world(struct world *w)
 {
     sim_free(w->sim);
-    sim_catch_abort(NULL);
+    sim_catch_abort(nullptr);
     source_sim_free(w->source);
     node_sim_free(w->node);
     replica_sim_free(w->replica);
@@ -269,7 +270,7 @@ static void fail_disk(struct world *w)
 {
     struct rng *rng = sim_rng(w->sim);
     const struct fault_kind *kind = &fault_kinds[rng_below(rng, fault_kinds_n)];
-    const char *file = rng_chance(rng, 30) ? NULL : fault_files[rng_below(rng, fault_files_n)];
+    const char *file = rng_chance(rng, 30) ? nullptr : fault_files[rng_below(rng, fault_files_n)];
     uint64_t k = rng_between(rng, 1, file ? 8 : 60);
     sim_note(w->sim, "fault: %s of %s at call %" PRIu64, kind->name, file ? file : "any file", k);
     node_sim_may_fail(w->node, true);
@@ -289,7 +290,7 @@ static void fail_disk(struct world *w)
         fault_check_told(w->node_host);
     }
     w->faults += sim_struck(w->node_host)->times > 0;
-    sim_fault(w->node_host, NULL);
+    sim_fault(w->node_host, nullptr);
     if (rng_chance(rng, 40)) { /* a loss of power loses what a failed sync did not save */
         w->node_crashes++;
         sim_crash(w->node_host, SIM_POWER);
@@ -570,7 +571,7 @@ static void await_with_restarts(struct world *w, bool (*done)(void *), void *arg
         if (sim_struck(w->node_host)->times > 0) {
             /* the node may have survived the fault; then the disk is repaired after a second */
             fault_check_told(w->node_host);
-            sim_fault(w->node_host, NULL);
+            sim_fault(w->node_host, nullptr);
         }
         start_host_if_down(w, w->node_host);
     }
@@ -600,7 +601,7 @@ static bool sweep_step(const struct options *options, const struct fault_kind *k
     make_world(&w, options->seed, options);
     sim_note(w.sim, "fault: %s at call %" PRIu64, kind->name, k);
     node_sim_may_fail(w.node, true);
-    fault_plan(w.node_host, kind, NULL, k);
+    fault_plan(w.node_host, kind, nullptr, k);
     source_sim_start(w.source);
     node_sim_start(w.node);
     admin_sim_start(w.admin);
@@ -617,7 +618,7 @@ static bool sweep_step(const struct options *options, const struct fault_kind *k
     if (sim_struck(w.node_host)->times > 0) {
         fault_check_told(w.node_host);
     }
-    sim_fault(w.node_host, NULL);
+    sim_fault(w.node_host, nullptr);
     node_sim_may_fail(w.node, false);
     start_host_if_down(&w, w.node_host);
     check_end(&w);
@@ -735,19 +736,19 @@ static const struct fault_kind *parse_fault(const char *text)
 
 static struct options parse_options(int argc, char **argv)
 {
-    static const struct option names[] = {{"seed", required_argument, NULL, 's'},
-                                          {"count", required_argument, NULL, 'c'},
-                                          {"nodes", required_argument, NULL, 'n'},
-                                          {"flavour", required_argument, NULL, 'f'},
-                                          {"profile", required_argument, NULL, 'p'},
-                                          {"sweep", required_argument, NULL, 'w'},
-                                          {"step", required_argument, NULL, 'k'},
-                                          {"fault", required_argument, NULL, 'x'},
-                                          {"transactions", required_argument, NULL, 't'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option names[] = {{"seed", required_argument, nullptr, 's'},
+                                          {"count", required_argument, nullptr, 'c'},
+                                          {"nodes", required_argument, nullptr, 'n'},
+                                          {"flavour", required_argument, nullptr, 'f'},
+                                          {"profile", required_argument, nullptr, 'p'},
+                                          {"sweep", required_argument, nullptr, 'w'},
+                                          {"step", required_argument, nullptr, 'k'},
+                                          {"fault", required_argument, nullptr, 'x'},
+                                          {"transactions", required_argument, nullptr, 't'},
+                                          {"help", no_argument, nullptr, 'h'},
+                                          {nullptr, 0, nullptr, 0}};
     struct options o = {.seed = 1, .count = 1, .step = 1, .profile = &profiles[0]};
-    for (int c; (c = getopt_long(argc, argv, "s:c:n:f:t:p:w:k:x:vh", names, NULL)) != -1;) {
+    for (int c; (c = getopt_long(argc, argv, "s:c:n:f:t:p:w:k:x:vh", names, nullptr)) != -1;) {
         switch (c) {
         case 's': o.seed = sim_parse_number(optarg); break;
         case 'c': o.count = sim_parse_number(optarg); break;

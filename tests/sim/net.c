@@ -38,12 +38,13 @@ static bool net_is_ip(const char *name)
 static struct sim_host *net_host_named(struct sim *sim, const char *name)
 {
     for (size_t i = 0; i < sim->n_hosts; i++) {
-        if (net_is_ip(name) ? strtoul(name + strlen(IP_PREFIX), NULL, 10) == sim->hosts[i]->id + 1
-                            : strcmp(sim->hosts[i]->name, name) == 0) {
+        if (net_is_ip(name)
+                ? strtoul(name + strlen(IP_PREFIX), nullptr, 10) == sim->hosts[i]->id + 1
+                : strcmp(sim->hosts[i]->name, name) == 0) {
             return sim->hosts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct sim_host *net_find_host(struct sim_host *from, const struct env_addr *addr)
@@ -61,7 +62,7 @@ uint32_t sim_find_ip(struct sim *sim, const char *name)
 static struct env_listener *net_find_listener(struct sim_process *process,
                                               const struct env_addr *addr, bool near)
 {
-    for (struct env_listener *l = process ? process->listeners : NULL; l; l = l->next) {
+    for (struct env_listener *l = process ? process->listeners : nullptr; l; l = l->next) {
         if (l->addr.is_path != addr->is_path) {
             continue;
         }
@@ -71,7 +72,7 @@ static struct env_listener *net_find_listener(struct sim_process *process,
             return l;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- listeners ---- */
@@ -113,7 +114,7 @@ void sim_listener_close(struct env_listener *listener)
     struct env_listener **at = &p->listeners;
     for (struct env_stream *s = p->streams; s; s = s->next) {
         if (s->listener == listener && !s->dead) {
-            s->listener = NULL;
+            s->listener = nullptr;
             net_stream_reset(s, E_RESET, "connection reset by peer");
             net_stream_bury(s);
         }
@@ -131,15 +132,15 @@ static void run_accept(void *arg)
 {
     struct env_stream *s = arg;
     struct env_listener *l = s->listener;
-    s->setup = NULL;
-    s->listener = NULL;
+    s->setup = nullptr;
+    s->listener = nullptr;
     l->accepted(l->owner, (struct env_socket *)s);
 }
 
 static void run_connected(void *arg)
 {
     struct env_stream *s = arg;
-    s->setup = NULL;
+    s->setup = nullptr;
     if (s->ended) {
         net_stream_kick_read(s);
         return;
@@ -182,7 +183,7 @@ static void net_try_connect(void *arg)
     struct sim *sim = s->process->sim;
     struct sim_host *from = s->process->host, *to = net_find_host(from, &s->to);
     uint64_t now = sim_time(sim);
-    s->setup = NULL;
+    s->setup = nullptr;
     if (s->process->ghost) {
         net_stream_end(s, E_RESET, "connection reset by peer", true, now);
         return;
@@ -197,7 +198,7 @@ static void net_try_connect(void *arg)
             net_stream_end(s, E_TIMEOUT, "connect timed out", true, now);
             return;
         }
-        s->setup = events_add(&sim->events, now + (ENV_S << (s->tries - 1)), EV_CONNECT, NULL,
+        s->setup = events_add(&sim->events, now + (ENV_S << (s->tries - 1)), EV_CONNECT, nullptr,
                               net_try_connect, s);
         return;
     }
@@ -227,7 +228,7 @@ const char *sim_find_host(struct env *env, const struct env_addr *name)
     static char ip[32];
     const struct sim_host *host = net_host_named(((struct sim_env *)env)->process->sim, name->host);
     snprintf(ip, sizeof ip, IP_PREFIX "%u", host ? host->id + 1 : 0);
-    return host ? ip : NULL;
+    return host ? ip : nullptr;
 }
 
 int sim_connect(struct env *env, const struct env_addr *addr,
@@ -240,7 +241,7 @@ int sim_connect(struct env *env, const struct env_addr *addr,
     env_addr_format(addr, s->who.text, sizeof s->who.text);
     uint64_t lookup = addr->is_path || net_is_ip(addr->host) ? 0 : p->sim->lookup_delay;
     s->setup = events_add(&p->sim->events, sim_time(p->sim) + lookup + net_stream_latency(s),
-                          EV_CONNECT, NULL, net_try_connect, s);
+                          EV_CONNECT, nullptr, net_try_connect, s);
     *stream = s;
     return 0;
 }
@@ -278,7 +279,7 @@ const struct env_peer *sim_socket_peer(struct env_socket *socket)
 static void run_probe(void *arg)
 {
     struct env_stream *s = arg;
-    s->linger = NULL;
+    s->linger = nullptr;
     net_stream_end(s, E_RESET, "connection reset by peer", true, sim_time(s->process->sim));
 }
 
@@ -288,15 +289,15 @@ static void net_fall_silent(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
     struct env_stream *peer = s->peer;
-    s->peer = NULL;
-    peer->peer = NULL;
+    s->peer = nullptr;
+    peer->peer = nullptr;
     if (peer->released || peer->linger) {
         net_stream_bury(peer);
         return;
     }
     peer->linger = events_add(&sim->events,
                               sim_time(sim) + rng_between(&sim->net_rng, 200 * ENV_MS, 15 * ENV_S),
-                              EV_PROBE, NULL, run_probe, peer);
+                              EV_PROBE, nullptr, run_probe, peer);
 }
 
 static void net_cut_stream(struct env_stream *s, enum sim_crash kind)
@@ -360,7 +361,7 @@ uint64_t sim_told_last(struct sim *sim, const struct sim_host *host)
 {
     uint64_t last = 0;
     for (struct sim_process *p = sim->processes; p; p = p->next) {
-        for (struct env_stream *s = p->host == host ? p->streams : NULL; s; s = s->next) {
+        for (struct env_stream *s = p->host == host ? p->streams : nullptr; s; s = s->next) {
             last = s->ended && !s->told && s->in_ready > last ? s->in_ready : last;
         }
     }
@@ -407,7 +408,7 @@ void sim_heal_all(struct sim *sim)
 void sim_reset(struct sim *sim, struct sim_host *a, struct sim_host *b)
 {
     sim_note(sim, "reset %s <-> %s", a->name, b->name);
-    for (struct env_stream *s = a->process ? a->process->streams : NULL; s; s = s->next) {
+    for (struct env_stream *s = a->process ? a->process->streams : nullptr; s; s = s->next) {
         if (s->peer && s->peer->process->host == b) {
             net_stream_reset(s, E_RESET, "connection reset by peer");
         }

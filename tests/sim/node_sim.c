@@ -28,7 +28,7 @@ struct node_sim {
 static void node_process_start(struct sim_process *process, struct env *env, void *arg)
 {
     struct node_sim *node = arg;
-    struct daemon *daemon = NULL;
+    struct daemon *daemon = nullptr;
     struct errmsg em;
     if (daemon_start(env, &node->config, &daemon, &em)) {
         if (!sim_process_is_ghost(process) && !node->may_fail) {
@@ -51,7 +51,7 @@ static void node_process_stop(struct sim_process *process, void *arg)
     daemon_stop(sim_process_get(process), node_process_stopped, process);
 }
 
-static const struct sim_program node_program = {node_process_start, node_process_stop, NULL};
+static const struct sim_program node_program = {node_process_start, node_process_stop, nullptr};
 
 /* ---- its disk ---- */
 

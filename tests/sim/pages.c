@@ -24,7 +24,7 @@ static void page_drop(struct page *page)
 void pages_copy(struct pages *to, const struct pages *from)
 {
     *to = (struct pages){.count = from->count, .size = from->size};
-    to->v = from->count ? mem_array(from->count, sizeof *to->v) : NULL;
+    to->v = from->count ? mem_array(from->count, sizeof *to->v) : nullptr;
     for (size_t i = 0; i < from->count; i++) {
         to->v[i] = from->v[i];
         if (to->v[i]) {
@@ -87,7 +87,7 @@ static void pages_write_page(struct pages *p, size_t i, size_t from, const uint8
     bool zeros = !data || pages_all_zero(data, n);
     if (zeros && (n == PAGE_BYTES || !p->v[i])) {
         page_drop(p->v[i]);
-        p->v[i] = NULL;
+        p->v[i] = nullptr;
     } else if (n == PAGE_BYTES && i && p->v[i - 1] && !memcmp(p->v[i - 1]->data, data, n)) {
         p->v[i - 1]->refs++;
         page_drop(p->v[i]);
@@ -110,7 +110,7 @@ void pages_write(struct pages *p, const void *data, size_t n, uint64_t at)
         size_t from = (size_t)(at % PAGE_BYTES);
         size_t k = PAGE_BYTES - from < n ? PAGE_BYTES - from : n;
         pages_write_page(p, (size_t)(at / PAGE_BYTES), from, bytes, k);
-        bytes = bytes ? bytes + k : NULL;
+        bytes = bytes ? bytes + k : nullptr;
         at += k;
         n -= k;
     }
@@ -159,7 +159,7 @@ void pages_truncate(struct pages *p, uint64_t size)
     size_t keep = (size_t)((size + PAGE_BYTES - 1) / PAGE_BYTES);
     for (size_t i = keep; i < p->count; i++) {
         page_drop(p->v[i]);
-        p->v[i] = NULL;
+        p->v[i] = nullptr;
     }
     if (size % PAGE_BYTES && p->v[keep - 1]) {
         size_t from = (size_t)(size % PAGE_BYTES);

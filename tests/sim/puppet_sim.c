@@ -38,7 +38,7 @@ static void puppet_send_alive(struct puppet_conn *c)
 static void puppet_hang_up(struct puppet_conn *c)
 {
     env_stream_close(c->stream);
-    c->stream = NULL;
+    c->stream = nullptr;
     c->closed = true;
     c->closed_at = env_now(c->puppet->env);
 }
@@ -182,14 +182,15 @@ static void puppet_process_stop(struct sim_process *process, void *arg)
     for (size_t i = 0; i < p->n; i++) {
         if (p->conns[i].stream) {
             env_stream_close(p->conns[i].stream);
-            p->conns[i].stream = NULL;
+            p->conns[i].stream = nullptr;
         }
     }
-    p->env = NULL;
+    p->env = nullptr;
     sim_exit(process);
 }
 
-static const struct sim_program puppet_program = {puppet_process_start, puppet_process_stop, NULL};
+static const struct sim_program puppet_program = {puppet_process_start, puppet_process_stop,
+                                                  nullptr};
 
 struct puppet *puppet_new(struct sim_host *host, uint64_t id)
 {
@@ -229,7 +230,7 @@ struct puppet_conn *puppet_call(struct puppet *p, const char *target, struct buf
 {
     struct puppet_conn *c = puppet_conn_new(p, true);
     struct puppet_order *o = puppet_order_new(c);
-    int rv = env_addr_parse(target, 0, &o->target, NULL);
+    int rv = env_addr_parse(target, 0, &o->target, nullptr);
     CHECK(rv == 0);
     buf_move(&c->first, first);
     env_post(p->env, &o->msg);
@@ -259,7 +260,7 @@ struct puppet_conn *puppet_newest(struct puppet *p)
             return &p->conns[i - 1];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t puppet_taken(const struct puppet *p)

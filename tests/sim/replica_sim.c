@@ -65,34 +65,34 @@ static void replica_take_semi_sync(struct replica_run *run, const char *value)
 }
 
 static const struct question questions[] = {
-    {FOR_BOTH, "SELECT UNIX_TIMESTAMP()", NULL, 0},
+    {FOR_BOTH, "SELECT UNIX_TIMESTAMP()", nullptr, 0},
     {FOR_MYSQL, "SELECT @@GLOBAL.SERVER_ID", replica_check_identity, 0},
     {FOR_MARIADB, "SHOW VARIABLES LIKE 'SERVER_ID'", replica_check_identity, 0},
     {FOR_MYSQL, "SET @master_heartbeat_period = 1000000000, @source_heartbeat_period = 1000000000",
-     NULL, 0},
-    {FOR_MARIADB, "SET @master_heartbeat_period= 1000000000", NULL, 0},
+     nullptr, 0},
+    {FOR_MARIADB, "SET @master_heartbeat_period= 1000000000", nullptr, 0},
     {FOR_MYSQL,
      "SET @master_binlog_checksum = @@global.binlog_checksum, @source_binlog_checksum = "
      "@@global.binlog_checksum",
-     NULL, 0},
-    {FOR_MARIADB, "SET @master_binlog_checksum= @@global.binlog_checksum", NULL, 0},
+     nullptr, 0},
+    {FOR_MARIADB, "SET @master_binlog_checksum= @@global.binlog_checksum", nullptr, 0},
     {FOR_MYSQL, "SELECT @source_binlog_checksum", replica_need_crc32, 0},
     {FOR_MARIADB, "SELECT @master_binlog_checksum", replica_need_crc32, 0},
     {FOR_MYSQL, "SELECT @@GLOBAL.GTID_MODE", replica_need_gtid_mode, 0},
     {FOR_MYSQL, "SELECT @@GLOBAL.SERVER_UUID", replica_check_identity, 0},
-    {FOR_MYSQL, "SET @slave_uuid = '%s', @replica_uuid = '%s'", NULL, 0},
-    {FOR_MARIADB, "SET @mariadb_slave_capability=4", NULL, 0},
-    {FOR_MARIADB | FOR_GTID, "SELECT @@GLOBAL.gtid_domain_id", NULL, 0},
-    {FOR_MARIADB | FOR_GTID, "SET @slave_connect_state='%s'", NULL, 0},
-    {FOR_MARIADB | FOR_GTID, "SET @slave_gtid_strict_mode=0", NULL, 0},
-    {FOR_MARIADB | FOR_GTID, "SET @slave_gtid_ignore_duplicates=0", NULL, 0},
-    {FOR_BOTH, "register", NULL, 0},
+    {FOR_MYSQL, "SET @slave_uuid = '%s', @replica_uuid = '%s'", nullptr, 0},
+    {FOR_MARIADB, "SET @mariadb_slave_capability=4", nullptr, 0},
+    {FOR_MARIADB | FOR_GTID, "SELECT @@GLOBAL.gtid_domain_id", nullptr, 0},
+    {FOR_MARIADB | FOR_GTID, "SET @slave_connect_state='%s'", nullptr, 0},
+    {FOR_MARIADB | FOR_GTID, "SET @slave_gtid_strict_mode=0", nullptr, 0},
+    {FOR_MARIADB | FOR_GTID, "SET @slave_gtid_ignore_duplicates=0", nullptr, 0},
+    {FOR_BOTH, "register", nullptr, 0},
     {FOR_MYSQL | FOR_SEMI_SYNC, "SELECT @@global.rpl_semi_sync_source_enabled",
      replica_take_semi_sync, ER_UNKNOWN_VARIABLE},
-    {FOR_MYSQL | FOR_SEMI_SYNC, "SET @rpl_semi_sync_replica = 1", NULL, 0},
+    {FOR_MYSQL | FOR_SEMI_SYNC, "SET @rpl_semi_sync_replica = 1", nullptr, 0},
     {FOR_MARIADB | FOR_SEMI_SYNC, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'",
      replica_take_semi_sync, 0},
-    {FOR_MARIADB | FOR_SEMI_SYNC, "SET @rpl_semi_sync_slave= 1", NULL, 0},
+    {FOR_MARIADB | FOR_SEMI_SYNC, "SET @rpl_semi_sync_slave= 1", nullptr, 0},
 };
 
 enum { N_QUESTIONS = sizeof questions / sizeof questions[0] };
@@ -152,7 +152,7 @@ static void replica_request_dump(struct replica_run *run)
     struct buf set;
     buf_init(&set, 1 << 20);
     if (r->options.by_position) {
-        const struct history_txn *t = r->received > 0 ? &r->truth->txns[r->received - 1] : NULL;
+        const struct history_txn *t = r->received > 0 ? &r->truth->txns[r->received - 1] : nullptr;
         if (r->options.oldest && (!t || t->file < r->from)) {
             snprintf(d.file, sizeof d.file, "%s", r->truth->files[r->from]->name);
         } else if (t) {
@@ -212,7 +212,7 @@ static void replica_answer_packet(struct replica_run *run, const struct packet *
         return;
     }
     if (rv >= 0 && q->answer) {
-        const char *value = result_value(&run->result, 0, run->result.ncols > 1 ? 1 : 0, NULL);
+        const char *value = result_value(&run->result, 0, run->result.ncols > 1 ? 1 : 0, nullptr);
         q->answer(run, value ? value : "");
     }
     if (run->state == REPLICA_ASK) {
@@ -229,12 +229,12 @@ static void replica_disconnect(struct replica_run *run)
     env_timer_stop(&run->pause);
     if (run->stream) {
         env_stream_close(run->stream);
-        run->stream = NULL;
+        run->stream = nullptr;
     }
     client_auth_free(run->auth);
-    run->auth = NULL;
+    run->auth = nullptr;
     wire_free(run->wire);
-    run->wire = NULL;
+    run->wire = nullptr;
     run->state = REPLICA_IDLE;
 }
 
@@ -349,7 +349,7 @@ static void replica_connect(struct replica_run *run)
                                     .tls_mode = TLS_DISABLED};
     struct env_addr addr;
     int rv = env_addr_parse(o->n_targets ? o->targets[run->replica->target] : o->target, 3306,
-                            &addr, NULL);
+                            &addr, nullptr);
     CHECK(rv == 0);
     run->wire = wire_new(LARGEST_PACKET);
     run->auth = client_auth_new(&opts);
@@ -394,14 +394,14 @@ static void replica_process_stop(struct sim_process *process, void *arg)
     env_timer_close(&run->pause);
     result_free(&run->result);
     if (replica->run == run) {
-        replica->run = NULL;
+        replica->run = nullptr;
     }
     mem_free(run);
     sim_exit(process);
 }
 
 static const struct sim_program replica_program = {replica_process_start, replica_process_stop,
-                                                   NULL};
+                                                   nullptr};
 
 struct replica_sim *replica_sim_new(struct sim_host *host, struct history *truth,
                                     const struct replica_sim_options *options)

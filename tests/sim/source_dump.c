@@ -25,7 +25,7 @@ static struct source_sim *sim_dump_source(struct session *s)
 static void sim_dump_refuse(struct session *s, unsigned code, const char *text)
 {
     env_log(s->run->env, ENV_INFO, "dump refused code=%u: %s", code, text);
-    put_err_text(s->wire, code, NULL, text);
+    put_err_text(s->wire, code, nullptr, text);
     s->over = true;
 }
 
@@ -60,9 +60,9 @@ static void sim_dump_put_format(struct session *s, unsigned how)
     struct buf event;
     buf_init(&event, EVENT_FORMAT_MAX);
     int rv = event_peek(bytes->data + EVENT_MAGIC_SIZE, bytes->len - EVENT_MAGIC_SIZE, &header,
-                        NULL);
+                        nullptr);
     CHECK(rv == 0);
-    rv = event_build_format(&event, bytes->data + EVENT_MAGIC_SIZE, header.size, how, NULL);
+    rv = event_build_format(&event, bytes->data + EVENT_MAGIC_SIZE, header.size, how, nullptr);
     CHECK(rv == 0);
     sim_dump_put_built(s, &event);
 }
@@ -76,9 +76,9 @@ static void sim_dump_put_encryption(struct session *s)
     struct buf event;
     buf_init(&event, EVENT_FORMAT_MAX);
     int rv = event_peek(bytes->data + EVENT_MAGIC_SIZE, bytes->len - EVENT_MAGIC_SIZE, &format,
-                        NULL);
+                        nullptr);
     size_t at = EVENT_MAGIC_SIZE + format.size;
-    rv = rv ? rv : event_peek(bytes->data + at, bytes->len - at, &header, NULL);
+    rv = rv ? rv : event_peek(bytes->data + at, bytes->len - at, &header, nullptr);
     CHECK(rv == 0 && header.type == EVENT_START_ENCRYPTION);
     buf_bytes(&event, bytes->data + at, header.size);
     buf_put_u32(&event, 13, 0);
@@ -150,13 +150,13 @@ static void sim_dump_put_next_event(struct session *s)
     struct history *h = sim_dump_source(s)->history;
     const struct buf *bytes = &h->files[s->file]->bytes;
     struct event_header header;
-    int rv = event_peek(bytes->data + s->pos, bytes->len - (size_t)s->pos, &header, NULL);
+    int rv = event_peek(bytes->data + s->pos, bytes->len - (size_t)s->pos, &header, nullptr);
     CHECK(rv == 0 && s->pos + header.size <= bytes->len);
     const uint8_t *event = bytes->data + s->pos;
     if (header.type == EVENT_FORMAT_DESCRIPTION) {
         sim_dump_put_format(s, s->created_0 ? EVENT_FDE_CREATED_0 : EVENT_FDE_AS_IS);
     } else {
-        const struct history_txn *t = s->next_txn < h->n_txns ? &h->txns[s->next_txn] : NULL;
+        const struct history_txn *t = s->next_txn < h->n_txns ? &h->txns[s->next_txn] : nullptr;
         bool ends = t && t->file == s->file && t->end == s->pos + header.size;
         bool ask = ends && sim_dump_asks_for_ack(s, s->next_txn);
         if (t && t->file == s->file && t->start == s->pos) {
@@ -180,7 +180,7 @@ static void sim_dump_put_next_event(struct session *s)
 static bool sim_dump_skip_txn(struct session *s)
 {
     struct history *h = sim_dump_source(s)->history;
-    const struct history_txn *t = s->next_txn < h->n_txns ? &h->txns[s->next_txn] : NULL;
+    const struct history_txn *t = s->next_txn < h->n_txns ? &h->txns[s->next_txn] : nullptr;
     if (!s->have || !t || t->file != s->file || t->start != s->pos ||
         !gtid_set_contains(s->have, &t->gtid)) {
         return false;
@@ -420,7 +420,7 @@ void sim_dump_end(struct session *s, bool error)
     }
     if (error) {
         put_err_text(
-            s->wire, mysql ? ER_DUMP_FATAL : ER_SAME_SLAVE, NULL,
+            s->wire, mysql ? ER_DUMP_FATAL : ER_SAME_SLAVE, nullptr,
             "A replica with the same server_uuid/server_id as this replica has connected to the source");
     } else if (mysql) {
         put_eof(s->wire, STATUS_AUTOCOMMIT, 0);
@@ -473,7 +473,7 @@ void sim_dump_ack(struct session *s, const struct packet *p)
         return;
     }
     size_t n = history_txns_before(h, file, ack.pos);
-    const struct history_txn *t = n > 0 ? &h->txns[n - 1] : NULL;
+    const struct history_txn *t = n > 0 ? &h->txns[n - 1] : nullptr;
     if (!t || t->file != file || t->end != ack.pos || !sim_dump_was_asked(s, n - 1)) {
         sim_fail(source->sim, "ACK of a position that did not ask for it: %s %" PRIu64, ack.file,
                  ack.pos);

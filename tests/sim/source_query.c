@@ -164,14 +164,14 @@ static void query_run_set(struct session *s, const char *sql)
     char value[1024];
     if (query_find_assigned(sql, "@master_heartbeat_period", value, sizeof value) ||
         query_find_assigned(sql, "@source_heartbeat_period", value, sizeof value)) {
-        s->heartbeat_ns = strtoull(value, NULL, 10);
+        s->heartbeat_ns = strtoull(value, nullptr, 10);
     }
     if (query_find_assigned(sql, "@master_binlog_checksum", value, sizeof value) ||
         (mysql && query_find_assigned(sql, "@source_binlog_checksum", value, sizeof value))) {
         s->checksum_set = true;
     }
     if (query_find_assigned(sql, "@mariadb_slave_capability", value, sizeof value)) {
-        s->capability = (unsigned)strtoul(value, NULL, 10);
+        s->capability = (unsigned)strtoul(value, nullptr, 10);
     }
     if (query_find_assigned(sql, mysql ? "@rpl_semi_sync_replica" : "@rpl_semi_sync_slave", value,
                             sizeof value)) {
@@ -211,7 +211,7 @@ static bool query_answer_both(struct session *s, const char *sql)
         answer_variable(s, "server_id", id);
     } else if (strcmp(sql, "select @master_binlog_checksum") == 0 ||
                strcmp(sql, "select @source_binlog_checksum") == 0) {
-        answer_row(s, sql + 7, s->checksum_set ? "CRC32" : NULL);
+        answer_row(s, sql + 7, s->checksum_set ? "CRC32" : nullptr);
     } else if (strcmp(sql, "select version()") == 0 || strcmp(sql, "select @@version") == 0) {
         answer_row(s, sql + 7, source->history->version);
     } else if (strcmp(sql, "show binary logs") == 0) {
@@ -311,9 +311,9 @@ void sim_session_query(struct session *s, const char *text, size_t n)
                !(mysql ? query_answer_mysql(s, sql) : query_answer_mariadb(s, sql))) {
         env_log(s->run->env, ENV_DEBUG, "statement not known text=%.200s", sql);
         if (strncmp(sql, "select @@", 9) == 0) {
-            put_err(s->wire, ER_UNKNOWN_VARIABLE, NULL, "Unknown system variable '%s'", sql + 9);
+            put_err(s->wire, ER_UNKNOWN_VARIABLE, nullptr, "Unknown system variable '%s'", sql + 9);
         } else {
-            put_err(s->wire, ER_PARSE, NULL,
+            put_err(s->wire, ER_PARSE, nullptr,
                     "You have an error in your SQL syntax near '%.80s' at line 1", sql);
         }
     }
@@ -385,7 +385,7 @@ static void sim_session_take_command(struct session *s, const struct packet *p)
     case COM_BINLOG_DUMP:
     case COM_BINLOG_DUMP_GTID: sim_dump_begin(s, p); return;
     case COM_QUIT: s->over = true; return;
-    default: put_err(s->wire, ER_UNKNOWN_COM, NULL, "Unknown command");
+    default: put_err(s->wire, ER_UNKNOWN_COM, nullptr, "Unknown command");
     }
     wire_seq_reset(s->wire);
 }
@@ -495,7 +495,7 @@ void sim_session_new(void *owner, struct env_socket *socket)
     int rv = env_attach(run->env, socket, &sim_session_handler, s, &s->stream);
     CHECK(rv == 0);
     if (run->source->options.greets_with_error) {
-        put_err(s->wire, run->source->options.greets_with_error, NULL, "refused");
+        put_err(s->wire, run->source->options.greets_with_error, nullptr, "refused");
         sim_session_send(s);
         return;
     }

@@ -169,7 +169,7 @@ static bool source_give_order(struct source_sim *source,
                               void (*fn)(struct source_run *, const struct order *),
                               enum history_kind kind, size_t bytes)
 {
-    struct source_run *run = source->run && run_lives(source->run) ? source->run : NULL;
+    struct source_run *run = source->run && run_lives(source->run) ? source->run : nullptr;
     if (!run) {
         return false;
     }
@@ -235,7 +235,7 @@ static void source_process_start(struct sim_process *process, struct env *env, v
     sim_process_set(process, run);
     history_begin_file(source->history, env_wall(env), true);
     snprintf(addr.host, sizeof addr.host, "0.0.0.0");
-    int rv = env_listen(env, &addr, sim_session_new, run, &run->listener, NULL);
+    int rv = env_listen(env, &addr, sim_session_new, run, &run->listener, nullptr);
     CHECK(rv == 0);
     env_timer_open(env, &run->commit, source_commit_group);
     env_timer_open(env, &run->ordered, source_run_orders);
@@ -261,7 +261,7 @@ static void source_process_stop(struct sim_process *process, void *arg)
         source->model->stopping(source->model_arg);
     }
     if (source->run == run) {
-        source->run = NULL;
+        source->run = nullptr;
     }
     env_listener_close(run->listener);
     while (run->sessions) {
@@ -279,7 +279,8 @@ static void source_process_stop(struct sim_process *process, void *arg)
     sim_exit(process);
 }
 
-static const struct sim_program source_program = {source_process_start, source_process_stop, NULL};
+static const struct sim_program source_program = {source_process_start, source_process_stop,
+                                                  nullptr};
 
 void source_sim_start(struct source_sim *source)
 {
@@ -376,7 +377,7 @@ uint64_t source_sim_dumps(const struct source_sim *source)
 size_t source_sim_sessions(const struct source_sim *source)
 {
     size_t n = 0;
-    for (const struct session *s = source->run ? source->run->sessions : NULL; s; s = s->next) {
+    for (const struct session *s = source->run ? source->run->sessions : nullptr; s; s = s->next) {
         n += s->state == SESSION_COMMAND;
     }
     return n;

@@ -46,7 +46,7 @@ void net_stream_cancel(struct env_stream *s, struct event **event)
 {
     if (*event) {
         events_cancel(&s->process->sim->events, *event);
-        *event = NULL;
+        *event = nullptr;
     }
 }
 
@@ -70,7 +70,7 @@ void net_stream_free(struct env_stream *s)
     net_stream_cancel(s, &s->drained);
     net_stream_cancel(s, &s->linger);
     if (s->peer) {
-        s->peer->peer = NULL;
+        s->peer->peer = nullptr;
     }
     while (*at != s) {
         at = &(*at)->next;
@@ -85,7 +85,7 @@ void net_stream_free(struct env_stream *s)
 static void stream_free_later(void *arg)
 {
     struct env_stream *s = arg;
-    s->linger = NULL;
+    s->linger = nullptr;
     net_stream_free(s);
 }
 
@@ -102,10 +102,10 @@ void net_stream_bury(struct env_stream *s)
     net_stream_cancel(s, &s->drained);
     net_stream_cancel(s, &s->linger);
     if (s->peer) {
-        s->peer->peer = NULL;
-        s->peer = NULL;
+        s->peer->peer = nullptr;
+        s->peer = nullptr;
     }
-    s->linger = events_add(&sim->events, sim_time(sim), EV_LINGER, NULL, stream_free_later, s);
+    s->linger = events_add(&sim->events, sim_time(sim), EV_LINGER, nullptr, stream_free_later, s);
 }
 
 /* ---- network ---- */
@@ -117,7 +117,8 @@ static bool stream_hosts_are_cut(const struct sim_host *from, const struct sim_h
 
 bool net_stream_blocked(const struct env_stream *s)
 {
-    const struct sim_host *from = s->process->host, *to = s->peer ? s->peer->process->host : NULL;
+    const struct sim_host *from = s->process->host,
+                          *to = s->peer ? s->peer->process->host : nullptr;
     return to && (stream_hosts_are_cut(from, to) ||
                   (from->narrow_to >> to->id & 1 && s->out.len > SMALL_PACKET));
 }
@@ -144,7 +145,7 @@ uint64_t net_stream_latency(struct env_stream *s)
 static void run_drained(void *arg)
 {
     struct env_stream *s = arg;
-    s->drained = NULL;
+    s->drained = nullptr;
     if (s->out.len == 0 && !s->released && !s->told && s->handler->drained) {
         s->handler->drained(s->owner);
     }
@@ -173,7 +174,7 @@ static void run_move(void *arg)
 {
     struct env_stream *s = arg, *to = s->peer;
     struct sim *sim = s->process->sim;
-    s->move = NULL;
+    s->move = nullptr;
     if (!to || !s->connected) {
         return;
     }
@@ -181,7 +182,8 @@ static void run_move(void *arg)
         if (sim->imitates_tcp) {
             uint64_t pause = RETRANSMIT_MS * ENV_MS << s->losses;
             s->losses += s->losses < DOUBLINGS_MAX;
-            s->move = events_add(&sim->events, sim_time(sim) + pause, EV_MOVE, NULL, run_move, s);
+            s->move = events_add(&sim->events, sim_time(sim) + pause, EV_MOVE, nullptr, run_move,
+                                 s);
         }
         return;
     }
@@ -202,7 +204,7 @@ static void run_move(void *arg)
     size_t slice = s->process->host->bytes_per_s * SLICE_MS / 1000;
     if (slice && n > slice) {
         stream_send_segment(s, slice);
-        s->move = events_add(&sim->events, sim_time(sim) + SLICE_MS * ENV_MS, EV_MOVE, NULL,
+        s->move = events_add(&sim->events, sim_time(sim) + SLICE_MS * ENV_MS, EV_MOVE, nullptr,
                              run_move, s);
         return;
     }
@@ -228,7 +230,7 @@ void net_stream_kick_move(struct env_stream *s)
     struct sim *sim = s->process->sim;
     if (!s->move && !s->dead && s->connected && s->peer && (s->out.len > 0 || s->released)) {
         uint64_t at = sim_time(sim) + rng_between(&sim->net_rng, 1 * US, 15 * US);
-        s->move = events_add(&sim->events, at, EV_MOVE, NULL, run_move, s);
+        s->move = events_add(&sim->events, at, EV_MOVE, nullptr, run_move, s);
     }
 }
 
@@ -314,13 +316,13 @@ static void stream_deliver(struct env_stream *s)
     sim_hash_add(sim, n);
     s->handler->readable(s->owner, s->chunk, n);
     mem_free(s->chunk);
-    s->chunk = NULL;
+    s->chunk = nullptr;
 }
 
 static void run_read(void *arg)
 {
     struct env_stream *s = arg;
-    s->read = NULL;
+    s->read = nullptr;
     if (s->released || s->told) {
         return;
     }
@@ -381,8 +383,8 @@ void net_stream_end(struct env_stream *s, int code, const char *why, bool hard, 
         s->in_ready = when;
     }
     if (s->peer) {
-        s->peer->peer = NULL;
-        s->peer = NULL;
+        s->peer->peer = nullptr;
+        s->peer = nullptr;
     }
     if (s->released) {
         net_stream_bury(s);
@@ -407,7 +409,7 @@ void net_stream_reset(struct env_stream *s, int code, const char *why)
 static void run_linger(void *arg)
 {
     struct env_stream *s = arg;
-    s->linger = NULL;
+    s->linger = nullptr;
     if (s->peer) {
         net_stream_reset(s, E_RESET, "connection reset by peer");
     }
@@ -418,12 +420,12 @@ struct env_socket *sim_stream_detach(struct env_stream *s)
 {
     CHECK(!s->released && s->process->sim->current == s->env);
     if (s->told || s->out.len) {
-        return NULL;
+        return nullptr;
     }
     net_stream_cancel(s, &s->read);
     net_stream_cancel(s, &s->drained);
     s->env->streams--;
-    s->env = NULL;
+    s->env = nullptr;
     return (struct env_socket *)s;
 }
 
@@ -443,6 +445,7 @@ void sim_stream_close(struct env_stream *s)
         net_stream_bury(s);
         return;
     }
-    s->linger = events_add(&sim->events, sim_time(sim) + 1 * ENV_S, EV_LINGER, NULL, run_linger, s);
+    s->linger = events_add(&sim->events, sim_time(sim) + 1 * ENV_S, EV_LINGER, nullptr, run_linger,
+                           s);
     net_stream_kick_move(s);
 }

@@ -96,7 +96,7 @@ void sim_run(struct sim *sim, uint64_t ns)
 {
     uint64_t end = sim->now + ns;
     const struct event *first;
-    while ((first = events_first(&sim->events)) != NULL && first->time <= end) {
+    while ((first = events_first(&sim->events)) != nullptr && first->time <= end) {
         sim_step(sim);
     }
     sim->now = end;
@@ -118,7 +118,7 @@ bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, uint64_t
 
 void sim_after(struct sim *sim, uint64_t ns, void (*fn)(void *arg), void *arg)
 {
-    events_add(&sim->events, sim_time(sim) + ns, EV_SCRIPT, NULL, fn, arg);
+    events_add(&sim->events, sim_time(sim) + ns, EV_SCRIPT, nullptr, fn, arg);
 }
 
 static bool world_is_empty(void *arg)
@@ -267,7 +267,7 @@ int sim_host_read_part(struct sim_host *host, const char *path, uint64_t from, b
     }
     *size = disk_size(node);
     uint64_t end = sparse ? disk_extent(node) : *size, n = end > from ? end - from : 0;
-    uint8_t *to = n > SIZE_MAX ? NULL : buf_extend(out, (size_t)n);
+    uint8_t *to = n > SIZE_MAX ? nullptr : buf_extend(out, (size_t)n);
     if (to) {
         disk_read(node, to, (size_t)n, from);
     } else {
@@ -452,9 +452,9 @@ static void process_leave_host(struct sim_process *p, bool crashed)
     struct going *going = mem_new(sizeof *going);
     *going =
         (struct going){.host = p->host, .program = p->program, .arg = p->arg, .crashed = crashed};
-    p->host->process = NULL;
+    p->host->process = nullptr;
     sim->going++;
-    events_add(&sim->events, sim_time(sim), EV_GONE, NULL, process_run_gone, going);
+    events_add(&sim->events, sim_time(sim), EV_GONE, nullptr, process_run_gone, going);
 }
 
 void process_die(struct sim_process *p, enum sim_crash kind, uint64_t when)
@@ -513,7 +513,7 @@ void sim_exit(struct sim_process *p)
     if (!p->ghost) {
         process_leave_host(p, false);
     }
-    events_add(&p->sim->events, sim_time(p->sim), EV_GONE, NULL, process_bury, p);
+    events_add(&p->sim->events, sim_time(p->sim), EV_GONE, nullptr, process_bury, p);
 }
 
 void process_free(struct sim_process *p)

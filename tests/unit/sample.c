@@ -65,12 +65,12 @@ static bool read_line(char *line, struct sample_event *event)
             *line++ = 0;
         }
     }
-    event->offset = (size_t)strtoull(fields[0], NULL, 10);
-    event->type = (unsigned)strtoul(fields[1], NULL, 10);
-    event->size = (size_t)strtoull(fields[2], NULL, 10);
-    event->log_pos = (uint32_t)strtoul(fields[3], NULL, 10);
+    event->offset = (size_t)strtoull(fields[0], nullptr, 10);
+    event->type = (unsigned)strtoul(fields[1], nullptr, 10);
+    event->size = (size_t)strtoull(fields[2], nullptr, 10);
+    event->log_pos = (uint32_t)strtoul(fields[3], nullptr, 10);
     event->gtid = fields[4];
-    event->length = strtoull(fields[5], NULL, 10);
+    event->length = strtoull(fields[5], nullptr, 10);
     event->text = fields[6];
     return true;
 }

@@ -10,7 +10,7 @@ static void equal_values_hold(void)
     UNIT_TRUE(unit_int(-1, -1, "x", __FILE__, __LINE__));
     UNIT_TRUE(UNIT_UINT(UINT64_MAX, UINT64_MAX));
     UNIT_TRUE(UNIT_STR("same", "same"));
-    UNIT_TRUE(UNIT_STR(NULL, NULL));
+    UNIT_TRUE(UNIT_STR(nullptr, nullptr));
     UNIT_TRUE(UNIT_MEM("a\0b", "a\0b", 3));
     UNIT_REQUIRE(true);
 }
@@ -19,7 +19,7 @@ static void seed_comes_from_environment(void)
 {
     char saved[32] = "";
 
-    if (getenv("SEED") != NULL) {
+    if (getenv("SEED") != nullptr) {
         strncat(saved, getenv("SEED"), sizeof(saved) - 1);
     }
     setenv("SEED", "18446744073709551615", 1);

@@ -34,14 +34,14 @@ uint64_t unit_seed(void)
 {
     const char *seed = getenv("SEED");
 
-    return seed != NULL && *seed != '\0' ? strtoull(seed, NULL, 0) : 1;
+    return seed != nullptr && *seed != '\0' ? strtoull(seed, nullptr, 0) : 1;
 }
 
 const char *unit_srcdir(void)
 {
     const char *dir = getenv("HOLDFAST_SRCDIR");
 
-    return dir != NULL && *dir != '\0' ? dir : ".";
+    return dir != nullptr && *dir != '\0' ? dir : ".";
 }
 
 static void drop_own_tmpdir(void)
@@ -53,12 +53,12 @@ const char *unit_tmpdir(void)
 {
     const char *given = getenv("HOLDFAST_TEST_TMP");
 
-    if (given != NULL && *given != '\0') {
+    if (given != nullptr && *given != '\0') {
         return given;
     }
     if (own_tmpdir[0] == '\0') {
         snprintf(own_tmpdir, sizeof(own_tmpdir), "/tmp/holdfast-test.XXXXXX");
-        if (mkdtemp(own_tmpdir) == NULL) {
+        if (mkdtemp(own_tmpdir) == nullptr) {
             perror(own_tmpdir);
             abort();
         }
@@ -74,7 +74,7 @@ bool unit_check_fails(void (*fn)(void *arg), void *arg, const char *what)
     int fds[2], status = 0;
     char text[1024];
     CU_ASSERT_TRUE_FATAL(pipe(fds) == 0);
-    fflush(NULL);
+    fflush(nullptr);
     pid_t pid = fork();
     if (pid == 0) {
         setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
@@ -123,11 +123,11 @@ bool unit_uint(unsigned long long got, unsigned long long want, const char *what
 
 bool unit_str(const char *got, const char *want, const char *what, const char *file, unsigned line)
 {
-    bool held = got == NULL || want == NULL ? got == want : strcmp(got, want) == 0;
+    bool held = got == nullptr || want == nullptr ? got == want : strcmp(got, want) == 0;
     char text[1024];
 
-    snprintf(text, sizeof(text), "%s: got \"%s\", want \"%s\"", what, got != NULL ? got : "(NULL)",
-             want != NULL ? want : "(NULL)");
+    snprintf(text, sizeof(text), "%s: got \"%s\", want \"%s\"", what,
+             got != nullptr ? got : "(NULL)", want != nullptr ? want : "(NULL)");
     return report_assertion(held, text, file, line, false);
 }
 
@@ -148,9 +148,9 @@ bool unit_mem(const void *got, const void *want, size_t len, const char *what, c
     char text[512], left[128] = "", right[128] = "";
     size_t at = 0, from, to;
 
-    if (a == NULL || b == NULL) {
+    if (a == nullptr || b == nullptr) {
         snprintf(text, sizeof(text), "%s: %s is NULL", what,
-                 a == NULL ? "what we got" : "what we want");
+                 a == nullptr ? "what we got" : "what we want");
         return report_assertion(len == 0, text, file, line, false);
     }
     while (at < len && a[at] == b[at]) {
@@ -175,18 +175,18 @@ static bool run_one(CU_pSuite suite, CU_pTest test)
 
     printf("start %s\n", name);
     fflush(stdout);
-    skip_reason = NULL;
+    skip_reason = nullptr;
     if (CU_run_test(suite, test) != CUE_SUCCESS) {
         printf("not ok %s %s\n", name, CU_get_error_msg());
         return false;
     }
-    for (CU_pFailureRecord f = CU_get_failure_list(); f != NULL; f = f->pNext) {
+    for (CU_pFailureRecord f = CU_get_failure_list(); f != nullptr; f = f->pNext) {
         printf("%s:%u: %s\n", f->strFileName, f->uiLineNumber, f->strCondition);
     }
     failed = CU_get_number_of_failures() != 0;
     if (failed) {
         printf("not ok %s\n", name);
-    } else if (skip_reason != NULL) {
+    } else if (skip_reason != nullptr) {
         printf("skip %s %s\n", name, skip_reason);
     } else if (CU_get_number_of_asserts() == 0) {
         printf("not ok %s asserts nothing\n", name);
@@ -202,10 +202,10 @@ static CU_pTest add_test(CU_pSuite suite, const struct unit_test *test)
 {
     CU_pTest added = CU_add_test(suite, test->name, test->run);
 
-    if (added == NULL || CU_get_error() != CUE_SUCCESS) {
+    if (added == nullptr || CU_get_error() != CUE_SUCCESS) {
         /* CUnit reports an error if two tests have the same name */
         fprintf(stderr, "cannot add test %s: %s\n", test->name, CU_get_error_msg());
-        return NULL;
+        return nullptr;
     }
     return added;
 }
@@ -218,7 +218,7 @@ enum mutation mutation;
 __attribute__((constructor)) static void unit_mutate(void)
 {
     const char *name = getenv("MUTATE");
-    if (name != NULL && !(mutation = mutation_named(name))) {
+    if (name != nullptr && !(mutation = mutation_named(name))) {
         fprintf(stderr, "unknown mutation %s (protocol/base/mutation.h)\n", name);
         exit(2);
     }
@@ -233,19 +233,19 @@ int unit_run(const char *suite_name, const struct unit_test *tests, size_t n, in
     bool all_ok = true;
 
     if (CU_initialize_registry() != CUE_SUCCESS ||
-        (suite = CU_add_suite(suite_name, NULL, NULL)) == NULL) {
+        (suite = CU_add_suite(suite_name, nullptr, nullptr)) == nullptr) {
         fprintf(stderr, "CUnit does not start: %s\n", CU_get_error_msg());
         return 2;
     }
     CU_set_error_action(CUEA_IGNORE);
     for (size_t i = 0; i < n; i++) {
-        if (filter != NULL && strcmp(filter, "-l") == 0) {
+        if (filter != nullptr && strcmp(filter, "-l") == 0) {
             puts(tests[i].name);
             ran++;
-        } else if (filter == NULL || strstr(tests[i].name, filter) != NULL) {
+        } else if (filter == nullptr || strstr(tests[i].name, filter) != nullptr) {
             CU_pTest test = add_test(suite, &tests[i]);
 
-            if (test == NULL) {
+            if (test == nullptr) {
                 return 2;
             }
             all_ok = run_one(suite, test) && all_ok;
@@ -253,7 +253,7 @@ int unit_run(const char *suite_name, const struct unit_test *tests, size_t n, in
         }
     }
     CU_cleanup_registry();
-    if (ran == 0 && filter != NULL) {
+    if (ran == 0 && filter != nullptr) {
         fprintf(stderr, "%s: no test matches %s\n", suite_name, filter);
         return 2;
     }

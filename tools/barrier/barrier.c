@@ -36,7 +36,7 @@ static void barrier_log(const char *level, const char *text)
 {
     char when[32];
     struct tm utc;
-    time_t now = time(NULL);
+    time_t now = time(nullptr);
     strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &utc));
     dprintf(STDERR_FILENO, "%s 0 [%s] Holdfast barrier: %s\n", when, level, text);
 }
@@ -55,8 +55,8 @@ void barrier_open(void)
         return;
     }
     int id = shmget(IPC_PRIVATE, PAGE_BYTES, IPC_CREAT | 0600);
-    struct page *page = shmat(id, NULL, 0);
-    shmctl(id, IPC_RMID, NULL); /* Linux keeps the segment while it is attached */
+    struct page *page = shmat(id, nullptr, 0);
+    shmctl(id, IPC_RMID, nullptr); /* Linux keeps the segment while it is attached */
     if ((intptr_t)page == -1) {
         barrier_log("Warning", "cannot create a shared memory segment, so there is no barrier");
         return;

@@ -63,28 +63,29 @@ static const struct option_row *args_find_short_option(char letter)
             return o;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The options of a removed command are gone too, and its name says more than theirs. */
 static bool args_name_removed_command(const struct cli *cli)
 {
-    LOCAL_STR(typed) = cli->nwords < 2 ? NULL : mem_printf("%s %s", cli->words[0], cli->words[1]);
+    LOCAL_STR(typed) = cli->nwords < 2 ? nullptr
+                                       : mem_printf("%s %s", cli->words[0], cli->words[1]);
     return typed && command_replacement(typed);
 }
 
 static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct given_options *given)
 {
-    const char *arg = cli->args[*at], *value = NULL, *equals = strchr(arg, '=');
+    const char *arg = cli->args[*at], *value = nullptr, *equals = strchr(arg, '=');
     const struct option_row *row;
     if (arg[1] == '-') {
         size_t n = strcspn(arg + 2, "=");
         row = commands_find_option(arg + 2, n);
-        value = equals ? equals + 1 : NULL;
+        value = equals ? equals + 1 : nullptr;
     } else {
         row = arg[1] == '?' && !arg[2] ? commands_find_option("help", 4)
                                        : args_find_short_option(arg[1]);
-        value = row && row->letter && arg[2] ? arg + 2 : NULL;
+        value = row && row->letter && arg[2] ? arg + 2 : nullptr;
     }
     if (!row && args_name_removed_command(cli)) {
         return args_fail_unknown_command(cli);
@@ -248,8 +249,8 @@ static int optfile_read(struct cli *cli, const char *given)
         return OUTCOME_OK;
     }
     snprintf(path, sizeof path, "%s%s", given ? given : home, given ? "" : "/.holdfast.cnf");
-    int fd = owner_open(path, NULL);
-    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    int fd = owner_open(path, nullptr);
+    FILE *file = fd < 0 ? nullptr : fdopen(fd, "r");
     if (!file && !given && (errno == ENOENT || errno == EACCES || errno == ENOTDIR)) {
         return OUTCOME_OK;
     }
@@ -366,7 +367,8 @@ static int args_choose_local_node(struct cli *cli)
     if (!list.n && !cli->cluster && !local_clusters_own_dir(cli->dir)) {
         return args_read_socket(cli, HOLDFAST_SOCKET);
     }
-    const struct local_cluster *c = rv ? NULL : local_clusters_pick(&list, dir, cli->cluster, em);
+    const struct local_cluster *c = rv ? nullptr
+                                       : local_clusters_pick(&list, dir, cli->cluster, em);
     cli->node.addrs[cli->node.naddrs++] = c ? c->socket : (struct env_addr){.is_path = true};
     snprintf(cli->cluster_name, sizeof cli->cluster_name, "%s", c ? c->name : "");
     return OUTCOME_OK;
@@ -385,7 +387,7 @@ static const char *args_peek(const struct cli *cli, size_t n, const char *name)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool args_contain(const struct cli *cli, const char *word)
@@ -412,14 +414,14 @@ static void args_override_file(struct cli *cli, const struct way_to_node *file)
     bool by_name = cli->cluster != file->cluster || cli->dir != file->dir;
     cli->names_node = by_network || by_socket || cli->cluster != file->cluster;
     if (!by_network && (by_socket || by_name)) {
-        cli->hosts = NULL;
+        cli->hosts = nullptr;
         cli->has_port = false;
     }
     if (!by_socket && (by_network || by_name)) {
-        cli->socket = NULL;
+        cli->socket = nullptr;
     }
     if (!by_name && (by_network || by_socket)) {
-        cli->cluster = NULL;
+        cli->cluster = nullptr;
     }
 }
 

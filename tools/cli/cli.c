@@ -55,7 +55,7 @@ void cli_done_with(struct cli *cli, const char *text, const char *key, bool valu
 int cli_done(struct cli *cli, int outcome, const char *text)
 {
     if (!outcome) {
-        cli_done_with(cli, text, NULL, false);
+        cli_done_with(cli, text, nullptr, false);
     }
     return outcome;
 }
@@ -68,13 +68,13 @@ static void cli_put_failure(struct json *j)
     json_str(j, "name", error_name_text(error->name));
     json_open(j, "causes", '[');
     for (size_t i = 0; i < error->causes.n; i++) {
-        json_str(j, NULL, error->causes.names[i]);
+        json_str(j, nullptr, error->causes.names[i]);
     }
     json_close(j, ']');
     if (error->number) {
         json_u64(j, "number", error->number);
     } else {
-        json_str(j, "number", NULL);
+        json_str(j, "number", nullptr);
     }
     json_str(j, "message", report_failure_text());
     json_close(j, '}');
@@ -165,7 +165,7 @@ int cli_read_machine(struct cli *cli, const char *command, struct local_clusters
             command);
     }
     if (local_clusters_become_owner(cli->dir, &em) || local_clusters_read(list, dir, &em) ||
-        (!list->n && !local_clusters_pick(list, dir, NULL, &em))) {
+        (!list->n && !local_clusters_pick(list, dir, nullptr, &em))) {
         return report_error(ERROR_file_error, "%s", em.text);
     }
     return OUTCOME_OK;

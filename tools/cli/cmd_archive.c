@@ -41,7 +41,7 @@ static const char *state_of(const struct surveyed_file *file)
 static void json_time(struct json *j, const char *key, uint32_t time)
 {
     struct time_text text = description_time(time);
-    json_str(j, key, time ? text.text : NULL);
+    json_str(j, key, time ? text.text : nullptr);
 }
 
 static void json_gtids(struct json *j, const char *key, const struct gtid_set *set)
@@ -71,7 +71,7 @@ static void end_document(struct json *j, const struct survey *s)
     json_open(j, "damages", '[');
     for (size_t i = 0; i < s->n; i++) {
         for (const struct damage *damage = s->files[i].damages; damage; damage = damage->next) {
-            json_open(j, NULL, '{');
+            json_open(j, nullptr, '{');
             json_u64(j, "era", s->files[i].name.era);
             json_str(j, "file", s->files[i].name.file);
             json_str(j, "kind", kinds[damage->kind]);
@@ -111,12 +111,12 @@ static bool next_range(const struct survey *s, size_t *at, struct unbroken_range
             range->last = file;
             range->first_time = range->first_time ? range->first_time : file->file.first_time;
             if (file->file.last_time > range->last_time &&
-                file->file.last_time < time(NULL) + ARCHIVE_FUTURE_S) {
+                file->file.last_time < time(nullptr) + ARCHIVE_FUTURE_S) {
                 range->last_time = file->file.last_time;
             }
         }
     }
-    return range->first != NULL;
+    return range->first != nullptr;
 }
 
 static void json_list(struct json *j, const struct survey *s)
@@ -124,7 +124,7 @@ static void json_list(struct json *j, const struct survey *s)
     json_open(j, "files", '[');
     for (size_t i = 0; i < s->n; i++) {
         const struct archive_file *file = &s->files[i].file;
-        json_open(j, NULL, '{');
+        json_open(j, nullptr, '{');
         json_u64(j, "era", s->files[i].name.era);
         json_str(j, "file", s->files[i].name.file);
         json_str(j, "state", state_of(&s->files[i]));
@@ -139,7 +139,7 @@ static void json_list(struct json *j, const struct survey *s)
     json_open(j, "ranges", '[');
     struct unbroken_range range;
     for (size_t at = 0; next_range(s, &at, &range);) {
-        json_open(j, NULL, '{');
+        json_open(j, nullptr, '{');
         json_u64(j, "first_era", range.first->name.era);
         json_str(j, "first_file", range.first->name.file);
         json_u64(j, "last_era", range.last->name.era);
@@ -159,7 +159,7 @@ static void put_own_gtids(struct buf *b, const struct archive_file *file)
     LOCAL_GTIDS(after) = description_without_marks(file->after, FLAVOUR_MYSQL);
     LOCAL_GTIDS(before) = description_without_marks(file->before, gtid_set_flavour(after));
     if (gtid_set_flavour(before) == gtid_set_flavour(after)) {
-        LOCAL_GTIDS(own) = gtid_lacking(after, before, NULL);
+        LOCAL_GTIDS(own) = gtid_lacking(after, before, nullptr);
         gtid_lacking_print(own, before, GTIDS_SHOWN, b);
     }
     buf_str(b, b->len == start ? "-\n" : "\n");
@@ -274,7 +274,7 @@ static void json_fetched(struct json *j, const struct survey *s, const char *dir
         LOCAL_STR(path) = mem_printf("%s/%" PRIu64 "/%s", directory, file->name.era,
                                      file->name.file);
         if (file->fetched) {
-            json_open(j, NULL, '{');
+            json_open(j, nullptr, '{');
             json_u64(j, "era", file->name.era);
             json_str(j, "file", file->name.file);
             json_str(j, "state", state_of(file));

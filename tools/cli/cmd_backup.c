@@ -9,7 +9,7 @@ int cmd_backup_create(struct cli *cli)
     struct backup_host host = cli_use_backup_host(cli);
     cli->options.run.user = host.db_user;
     cli->options.run.password_file = host.db_password_file;
-    cli->options.run.wait = host.wait ? (unsigned)strtoul(host.wait, NULL, 10) : 0;
+    cli->options.run.wait = host.wait ? (unsigned)strtoul(host.wait, nullptr, 10) : 0;
     if (host.assumed && !cli->options.run.assumed[0]) {
         snprintf(cli->options.run.assumed, sizeof cli->options.run.assumed, "%s", host.assumed);
     }
@@ -27,7 +27,7 @@ int cmd_backup_verify(struct cli *cli)
 {
     cli_use_backup_host_to_restore(cli);
     struct run *r = procedure_begin(cli);
-    cli->options.restore.backup = cli->nwords ? cli->words[0] : NULL;
+    cli->options.restore.backup = cli->nwords ? cli->words[0] : nullptr;
     cli->options.restore.from = cli->options.archive.access;
     cli->options.restore.cluster = cli->options.archive.cluster;
     restore_verify_backup(r, &cli->options.restore);

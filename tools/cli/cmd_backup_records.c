@@ -27,8 +27,8 @@ static struct backup_host given_backup_options(const struct cli *cli)
                                 .server_config = o->gate.server.server_config,
                                 .staging_dir = o->create.staging_dir,
                                 .command = o->create.command,
-                                .assumed = o->run.assumed[0] ? o->run.assumed : NULL,
-                                .wait = o->run.wait ? wait : NULL};
+                                .assumed = o->run.assumed[0] ? o->run.assumed : nullptr,
+                                .wait = o->run.wait ? wait : nullptr};
 }
 
 struct backup_host cli_use_backup_host(struct cli *cli)
@@ -59,12 +59,12 @@ int cmd_backup_install(struct cli *cli)
 {
     struct token token;
     bool has_token = cli->nwords || !backup_host_use_account(cli->dir, &cli->node);
-    int rv = has_token ? token_read(cli->nwords ? cli->words[0] : NULL, &token) : OUTCOME_OK;
+    int rv = has_token ? token_read(cli->nwords ? cli->words[0] : nullptr, &token) : OUTCOME_OK;
     if (rv) {
         return rv;
     }
     struct run *r = procedure_begin(cli);
-    backup_install(r, cli->dir, has_token ? &token : NULL, given_backup_options(cli),
+    backup_install(r, cli->dir, has_token ? &token : nullptr, given_backup_options(cli),
                    cli->options.spare_host);
     return procedure_end(cli, r);
 }
@@ -149,7 +149,7 @@ static void put_manifest(struct cli *cli, struct json *j, const char *id,
                    description_time((uint32_t)m->finished).text);
         return;
     }
-    json_open(j, NULL, '{');
+    json_open(j, nullptr, '{');
     json_str(j, "id", id);
     json_str(j, "state", state);
     json_str(j, "error", error);
@@ -170,10 +170,10 @@ static void put_manifest(struct cli *cli, struct json *j, const char *id,
 
 static int list_manifests(struct cli *cli)
 {
-    struct archive *archive = NULL;
-    struct backup_id *ids = NULL;
+    struct archive *archive = nullptr;
+    struct backup_id *ids = nullptr;
     struct errmsg em;
-    struct json j = {.b = NULL};
+    struct json j = {.b = nullptr};
     size_t n = 0, denied = 0;
     int rv = archive_open(&cli->options.archive.access, cli->options.archive.cluster, &archive,
                           &em);
@@ -190,7 +190,7 @@ static int list_manifests(struct cli *cli)
         int got = backup_get_manifest(archive, ids[i].text, &m, &em);
         /* One forged object must not hide the others. If all are refused, the key is wrong. */
         if (!got || got == E_CORRUPT || got == E_VERSION || (got == E_DENIED && ++denied < n)) {
-            put_manifest(cli, &j, ids[i].text, &m, got ? em.text : NULL);
+            put_manifest(cli, &j, ids[i].text, &m, got ? em.text : nullptr);
         } else if (got != E_NOTFOUND) {
             rv = got;
         }
@@ -262,9 +262,9 @@ int cmd_backup_delete(struct cli *cli)
     }
     struct attempt attempt = run_attempt(r);
     bool is_last = !run_sql(r, "ALTER BACKUP '%s' DELETE DRY RUN", id) &&
-                   r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
+                   r->failure.number == ERROR_step_refused && run_recover(r, attempt, nullptr);
     if (!run_ok(r) && !r->failure.number &&
-        backup_host_load(cli->dir, &(struct backup_host){.command = NULL})) {
+        backup_host_load(cli->dir, &(struct backup_host){.command = nullptr})) {
         run_explain(r, "Database hosts cannot delete backups; run this command on a node.");
     } else if (is_last) {
         consent_loss(r, "backup %s may be the last correct one that reaches the present", id);

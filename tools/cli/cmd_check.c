@@ -120,7 +120,7 @@ static bool check_summarize_source(struct run *r)
     LOCAL_RESULT(settings);
     bool failed = node_try(r->node, "CHECK REPLICATION SOURCE", &settings) != OUTCOME_OK;
     json_rows(&r->json, "settings", &settings);
-    json_str(&r->json, "settings_error", failed ? r->node->error : NULL);
+    json_str(&r->json, "settings_error", failed ? r->node->error : nullptr);
     if (failed) {
         run_say(r, "Cannot check the settings of the source: %s", r->node->error);
         return true;
@@ -174,7 +174,7 @@ int cmd_check(struct cli *cli)
 {
     struct command_options *o = &cli->options;
     bool blocked = false;
-    if (cli->nwords + o->check.source + o->check.servers + (o->check.gtids != NULL) > 1) {
+    if (cli->nwords + o->check.source + o->check.servers + (o->check.gtids != nullptr) > 1) {
         return report_usage("check: give only one of HOST, --source, --servers and --gtids");
     }
     if (o->run.password_file && !o->run.user) {

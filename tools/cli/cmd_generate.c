@@ -96,7 +96,7 @@ static int generate_add_node(const struct result *nodes, size_t row, const char 
     struct env_addr addr;
     struct errmsg em;
     const char *pem = rows_text(nodes, row, CERTIFICATE_Certificate);
-    if (!tls_cert_describe(pem, 0, &names) || env_addr_parse(address, PORT_HTTP, &addr, NULL)) {
+    if (!tls_cert_describe(pem, 0, &names) || env_addr_parse(address, PORT_HTTP, &addr, nullptr)) {
         report_warn("leaving out node %s: %s", id, rows_text(nodes, row, CERTIFICATE_Note));
         return OUTCOME_OK;
     }
@@ -148,7 +148,7 @@ static int generate_add_server(const char *address, struct template_values *valu
     size_t before_ips = known->len;
     struct env_addr addr;
     LOCAL_STR(before) = mem_printf(",%s@", address);
-    if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
+    if (!env_addr_parse(address, SERVER_PORT, &addr, nullptr)) {
         conn_put_ips(known, before, addr.host);
     }
     const char *last = strrchr(buf_cstr(known) + before_ips, '@');
@@ -178,7 +178,7 @@ static int generate_add_ports(const char *listen, struct template_values *values
 {
     struct env_addr addr;
     char text[SERVER_NAME_SIZE];
-    if (env_addr_parse(listen, SERVER_PORT, &addr, NULL) || addr.is_path ||
+    if (env_addr_parse(listen, SERVER_PORT, &addr, nullptr) || addr.is_path ||
         addr.port > UINT16_MAX - NODES_OFFSET) {
         return report_usage("--listen: give HOST or HOST:PORT, with a port up to %d",
                             UINT16_MAX - NODES_OFFSET);
@@ -260,7 +260,7 @@ static int generate_check_directory(const char *dir)
 {
     LOCAL_STR(path) = mem_printf("%s/prometheus.yml", dir);
     LOCAL_BUF(text, FILE_MAX);
-    if (!file_make_directory(dir, 0755, NULL)) {
+    if (!file_make_directory(dir, 0755, nullptr)) {
         return report_error(ERROR_file_error, "cannot create %s: %s", dir, strerror(errno));
     }
     if (!input_read_path(path, &text) &&

@@ -28,7 +28,7 @@ static struct gtid_set *gtids_read_argument(const char *text, const char *comman
     if (gtid_set_parse(set, text, strlen(text), &em)) {
         report_usage("%s: %s", command, em.text);
         gtid_set_free(set);
-        return NULL;
+        return nullptr;
     }
     return set;
 }

@@ -31,7 +31,7 @@ static void history_print_changes(struct buf *b, const struct result *r)
         if (units_parse_number(down, &ms)) {
             grid_printf(&grid, "%" PRIu64 ".%" PRIu64 " s", ms / 1000, ms % 1000 / 100);
         } else {
-            grid_add(&grid, NULL);
+            grid_add(&grid, nullptr);
         }
         grid_add(&grid, rows_text(r, i, CHANGE_Old));
         grid_add(&grid, rows_text(r, i, CHANGE_New));
@@ -84,7 +84,7 @@ static void history_print_audit(struct buf *b, const struct result *r)
         const char *times = rows_text(r, i, AUDIT_Times);
         grid_add(&grid, rows_text(r, i, AUDIT_Time));
         history_put_author(&grid, r, i);
-        grid_add(&grid, strcmp(times, "1") ? times : NULL);
+        grid_add(&grid, strcmp(times, "1") ? times : nullptr);
         grid_add(&grid, rows_text(r, i, AUDIT_Statement));
     }
     grid_print(b, &grid, 0);

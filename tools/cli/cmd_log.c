@@ -121,7 +121,7 @@ static void log_print_verdict(struct buf *b, const struct result *r)
     const char *what = rows_text(r, 0, FILE_CHECK_What);
     out_text(b, "", rows_text(r, 0, FILE_CHECK_Log_name), ": ");
     buf_printf(b, "%s, ",
-               units_size_text(strtoull(rows_text(r, 0, FILE_CHECK_Size), NULL, 10)).text);
+               units_size_text(strtoull(rows_text(r, 0, FILE_CHECK_Size), nullptr, 10)).text);
     out_text(b, "", rows_text(r, 0, FILE_CHECK_Events), " events, ");
     out_text(b, "", rows_text(r, 0, FILE_CHECK_State), what[0] ? ": " : "");
     out_text(b, "", what, "\n");
@@ -149,7 +149,7 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     LOCAL_RESULT(r);
-    buf_printf(&sql, "CHECK BINARY LOGS ERA %llu", strtoull(era, NULL, 10));
+    buf_printf(&sql, "CHECK BINARY LOGS ERA %llu", strtoull(era, nullptr, 10));
     sql_literal(&sql, " FROM ", name);
     sql_literal(&sql, " TO ", name);
     if (cli->options.verify.has_rate) {
@@ -165,7 +165,7 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
                                      rows_text(&r, 0, FILE_CHECK_State));
         *sound = status == FILE_IS_SOUND || status == FILE_INDEX_IS_REBUILT;
         if (j) {
-            json_row(j, NULL, &r, 0);
+            json_row(j, nullptr, &r, 0);
         } else {
             log_print_verdict(&cli->out, &r);
         }
@@ -175,7 +175,7 @@ static int log_verify_file(struct cli *cli, const char *era, const char *name, s
 
 static uint64_t log_file_size(const struct result *files, size_t row)
 {
-    return strtoull(rows_text(files, row, LOG_File_size), NULL, 10);
+    return strtoull(rows_text(files, row, LOG_File_size), nullptr, 10);
 }
 
 /* The files before this row are not on the nodes. */
@@ -237,7 +237,7 @@ int cmd_log_verify(struct cli *cli)
                    "%zu older files are not on the nodes; for them, run holdfast archive verify.\n",
                    log_first_local(&files));
     }
-    rv = log_verify_files(cli, &files, cli->json ? &j : NULL, &bad);
+    rv = log_verify_files(cli, &files, cli->json ? &j : nullptr, &bad);
     if (!rv && bad) {
         rv = report_error(ERROR_binlog_damaged, "log verify: %zu of the files have errors", bad);
     }
@@ -276,7 +276,7 @@ static int log_run_purge(struct cli *cli, const char *sql)
         for (size_t i = 0; i < r.nrows; i++) {
             report_warn("%s", rows_text(&r, i, WARNING_Message));
             kept_all = kept_all ||
-                       strtoul(rows_text(&r, i, WARNING_Code), NULL, 10) == ERROR_nothing_purged;
+                       strtoul(rows_text(&r, i, WARNING_Code), nullptr, 10) == ERROR_nothing_purged;
         }
     }
     cli_done_with(cli,
@@ -293,7 +293,7 @@ int cmd_log_purge(struct cli *cli)
     if (!cli->options.purge.to == !cli->options.purge.before) {
         return report_usage("log purge: give either --to FILE or --before TIME");
     }
-    if (cli->options.purge.before > time(NULL)) {
+    if (cli->options.purge.before > time(nullptr)) {
         char text[LOG_TIME_SIZE];
         log_time_text(cli->options.purge.before, text);
         return report_usage(

@@ -15,7 +15,7 @@ static int maintenance_run(struct cli *cli, maintenance_work *work,
                             .wait = cli->options.run.wait,
                             .force = cli->options.force_restart,
                             .only_outdated = cli->options.outdated,
-                            .json = cli->json ? &j : NULL};
+                            .json = cli->json ? &j : nullptr};
     if (!cli->json) {
         return work(&m, list);
     }
@@ -67,7 +67,7 @@ int cmd_restart(struct cli *cli)
     }
     const struct local_cluster *found = local_clusters_become_owner(cli->dir, &em) ||
                                                 local_clusters_read(&list, dir, &em)
-                                            ? NULL
+                                            ? nullptr
                                             : local_clusters_pick(&list, dir, cli->cluster, &em);
     if (!found) {
         return report_usage("%s", em.text);

@@ -227,7 +227,7 @@ static void member_tell_remains(struct cli *cli, const char *address)
     (void)local_clusters_read(&list, local_clusters_dir(cli->dir), &em);
     for (const struct local_cluster *c = list.all; c && c < list.all + list.n; c++) {
         if (!strcmp(c->socket.host, cli->node.conn_addr.host) &&
-            c->id == strtoull(cli->words[0], NULL, 10)) {
+            c->id == strtoull(cli->words[0], nullptr, 10)) {
             buf_str(&cli->out, "Nothing was deleted. This is left on this machine:\n");
             setup_list_remains(cli->dir, c, &cli->out);
             return;
@@ -311,7 +311,8 @@ int cmd_member_remove(struct cli *cli)
     LOCAL_RESULT(members);
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &members);
     int rv = member_change(
-        cli, (struct member_change){"REMOVE", NULL, "removed; its id is never used again", false});
+        cli,
+        (struct member_change){"REMOVE", nullptr, "removed; its id is never used again", false});
     if (!rv && !cli->json && !cli->options.run.dry_run) {
         member_tell_remains(
             cli, rows_text(&members, member_find_row(&members, cli->words[0]), MEMBER_Address));
@@ -364,7 +365,7 @@ static void member_print_leader(struct cli *cli, const char *id)
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW STATUS LIKE 'Holdfast_faster_leader_id'", &r);
     const char *faster = status_value(&r, STATUS_faster_leader_id);
-    faster = faster && strcmp(faster, "0") != 0 ? faster : NULL;
+    faster = faster && strcmp(faster, "0") != 0 ? faster : nullptr;
     if (faster) {
         member_warn_of_faster(cli, id, faster);
     }

@@ -16,13 +16,13 @@ int cmd_recover(struct cli *cli)
                     "--force-new-cluster",
                     "--data-dir",
                     dir,
-                    cli->options.run.yes ? "--yes" : NULL,
-                    NULL};
+                    cli->options.run.yes ? "--yes" : nullptr,
+                    nullptr};
     return holdfastd_exec("recover", args);
 }
 
 int cmd_debug(struct cli *cli)
 {
-    char *args[] = {"holdfastd", "--inspect", cli->words[0], NULL};
+    char *args[] = {"holdfastd", "--inspect", cli->words[0], nullptr};
     return holdfastd_exec("debug", args);
 }

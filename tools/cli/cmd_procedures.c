@@ -66,7 +66,7 @@ int cmd_source_protect(struct cli *cli)
 int cmd_source_release(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    release_source(r, cli->nwords ? cli->words[0] : NULL);
+    release_source(r, cli->nwords ? cli->words[0] : nullptr);
     return procedure_end(cli, r);
 }
 
@@ -201,7 +201,7 @@ int cmd_source_repair(struct cli *cli)
 int cmd_rotate_all(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
-    const char *new_key_file = cli->nwords ? cli->words[0] : NULL;
+    const char *new_key_file = cli->nwords ? cli->words[0] : nullptr;
     if (run_connect(r) && rotate_key_check_wish(r, new_key_file) &&
         server_prepare_login(r, (struct server_list){.n = 0}) && rotate_announce_all(r)) {
         rotate_secret(r);
@@ -212,10 +212,10 @@ int cmd_rotate_all(struct cli *cli)
         rotate_await_hosts(r);
     }
     if (run_ok(r) && new_key_file) {
-        rotate_archive_key(r, NULL, new_key_file);
+        rotate_archive_key(r, nullptr, new_key_file);
     } else {
-        json_str(&r->json, "key_id", NULL);
-        json_str(&r->json, "key_file", NULL);
+        json_str(&r->json, "key_id", nullptr);
+        json_str(&r->json, "key_file", nullptr);
     }
     if (run_ok(r) && !r->options.dry_run) {
         rotate_name_the_rest(r);
@@ -314,7 +314,7 @@ int cmd_replica_rejoin(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.rejoin.named = procedure_servers(cli);
-    cli->options.rejoin.explain_rebuild = r->options.unattended ? NULL : add_explain_rebuild;
+    cli->options.rejoin.explain_rebuild = r->options.unattended ? nullptr : add_explain_rebuild;
     rejoin_server(r, &cli->options.rejoin);
     return procedure_end(cli, r);
 }
@@ -330,7 +330,7 @@ int cmd_restore(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct restore_options *o = &cli->options.restore;
-    o->address = cli->nwords ? cli->words[0] : NULL;
+    o->address = cli->nwords ? cli->words[0] : nullptr;
     if (!o->address) {
         cli_use_backup_host_to_restore(cli);
     }
@@ -362,14 +362,14 @@ static struct local_server *procedure_find_server(struct cli *cli, struct run *r
 {
     static struct local_server server;
     cli->options.gate.server.credentials = cli->defaults_file;
-    return local_server_find(r, &cli->options.gate.server, &server) ? &server : NULL;
+    return local_server_find(r, &cli->options.gate.server, &server) ? &server : nullptr;
 }
 
 /* The same for the commands that follow a gate. They continue as the server's user. */
 static struct local_server *procedure_enter_server(struct cli *cli, struct run *r)
 {
     struct local_server *s = procedure_find_server(cli, r);
-    return s && local_server_enter(r, s, true) ? s : NULL;
+    return s && local_server_enter(r, s, true) ? s : nullptr;
 }
 
 /* The output of these commands is a log, in which the statements belong. */
@@ -433,7 +433,7 @@ int cmd_gate_options(struct cli *cli)
     if (is_upgraded) {
         gate_renew_all(r);
     } else {
-        gate_set_options(r, has_stopped ? procedure_find_server(cli, r) : NULL,
+        gate_set_options(r, has_stopped ? procedure_find_server(cli, r) : nullptr,
                          cli->options.gate.unit);
     }
     return procedure_end(cli, r);
@@ -459,7 +459,7 @@ int cmd_gate_install(struct cli *cli)
         return report_usage(
             "gate install: --dir is for a machine without systemd, so it excludes --unit");
     }
-    int rv = token_read(cli->nwords ? cli->words[0] : NULL, &token);
+    int rv = token_read(cli->nwords ? cli->words[0] : nullptr, &token);
     if (rv) {
         return rv;
     }

@@ -24,6 +24,6 @@ int cmd_archive_pull(struct cli *cli)
     }
     access.url = cli->words[0];
     access.key_links = getenv(ARCHIVE_LINKS_VARIABLE);
-    (void)archive_pull(&access, cli->options.archive.cluster, NULL, data_dir, bytes, &em);
+    (void)archive_pull(&access, cli->options.archive.cluster, nullptr, data_dir, bytes, &em);
     return report_error(ERROR_archive_error, "%s", em.text);
 }

@@ -38,11 +38,11 @@ struct server_listing {
 
 /* These return NULL if the line has no such row. */
 #define RECORD(column) \
-    (line->record == NO_ROW ? NULL : rows_value(&l->records, line->record, column))
+    (line->record == NO_ROW ? nullptr : rows_value(&l->records, line->record, column))
 #define OPTIONAL(column) \
-    (line->record == NO_ROW ? NULL : rows_optional(&l->records, line->record, column))
+    (line->record == NO_ROW ? nullptr : rows_optional(&l->records, line->record, column))
 #define CONNECTION(column) \
-    (line->connection == NO_ROW ? NULL : rows_value(&l->connections, line->connection, column))
+    (line->connection == NO_ROW ? nullptr : rows_value(&l->connections, line->connection, column))
 
 static const struct topology_item NOT_OBSERVED = {.version = "",
                                                   .upstream = "",
@@ -149,7 +149,7 @@ static const char *listing_errant_address(const struct server_listing *l, size_t
                      &PROBLEM_KIND_ROWS[PROBLEM_errant_replica];
     return is_errant && !value_is_yes(rows_value(&l->alarms, alarm, ALARM_Acknowledged))
                ? rows_value(&l->alarms, alarm, ALARM_Source)
-               : NULL;
+               : nullptr;
 }
 
 /* A node may refuse an errant replica, so an alarm can be the only trace of it. */
@@ -182,7 +182,7 @@ static uint64_t listing_node(const struct server_listing *l, const struct server
 
 static const char *unless_empty(const char *text)
 {
-    return text && text[0] ? text : NULL;
+    return text && text[0] ? text : nullptr;
 }
 
 static void listing_json_record(struct json *j, const struct server_listing *l,
@@ -197,7 +197,7 @@ static void listing_json_record(struct json *j, const struct server_listing *l,
     if (OPTIONAL(SERVER_Guard_connected)) {
         json_bool(j, "guard_connected", value_is_yes(OPTIONAL(SERVER_Guard_connected)));
     } else {
-        json_str(j, "guard_connected", NULL);
+        json_str(j, "guard_connected", nullptr);
     }
     json_str(j, "volume_health", OPTIONAL(SERVER_Volume_health));
     json_str(j, "volume", unless_empty(OPTIONAL(SERVER_Volume)));
@@ -214,7 +214,7 @@ static void listing_json_errant(struct json *j, const struct server_listing *l, 
     for (size_t i = 0; i < l->alarms.nrows; i++) {
         const char *named = listing_errant_address(l, i);
         if (named && !strcmp(named, address)) {
-            json_open(j, NULL, '{');
+            json_open(j, nullptr, '{');
             json_str(j, "gtids", rows_value(&l->alarms, i, ALARM_From_gtid));
             json_str(j, "since", rows_value(&l->alarms, i, ALARM_Since));
             json_str(j, "text", rows_value(&l->alarms, i, ALARM_Text));
@@ -230,7 +230,7 @@ static void listing_put_json(struct buf *out, const struct server_listing *l)
     struct json j = json_begin(out, '[');
     for (const struct server_line *line = l->lines; line < l->lines + l->n; line++) {
         uint64_t node = listing_node(l, line);
-        json_open(&j, NULL, '{');
+        json_open(&j, nullptr, '{');
         json_number(&j, "server_id", line->server_id);
         json_str(&j, "address", line->address);
         json_str(&j, "role", line->role);
@@ -240,7 +240,7 @@ static void listing_put_json(struct buf *out, const struct server_listing *l)
         topology_json_number(&j, "node_id", node, node);
         topology_json_replication(&j, line->item);
         if (line->connection == NO_ROW) {
-            json_str(&j, "connection", NULL);
+            json_str(&j, "connection", nullptr);
         } else {
             json_row(&j, "connection", &l->connections, line->connection);
         }

@@ -65,7 +65,7 @@ int cmd_pause(struct cli *cli)
         return report_usage("pause: give a duration, such as 30m or 2h, or off");
     }
     LOCAL_STR(sql) = mem_printf("SET GLOBAL holdfast_paused_until = %" PRIu64,
-                                seconds ? (uint64_t)time(NULL) + seconds : 0);
+                                seconds ? (uint64_t)time(nullptr) + seconds : 0);
     LOCAL_STR(done) = mem_printf(
         "For %s, the source is not replaced if it fails or is stopped. To end the pause: holdfast pause off",
         duration);

@@ -28,7 +28,7 @@ static struct json setup_begin_json(struct cli *cli, const struct setup_result *
     if (r->cluster.id) {
         json_u64(&j, "node_id", r->cluster.id);
     } else {
-        json_str(&j, "node_id", NULL);
+        json_str(&j, "node_id", nullptr);
     }
     json_str(&j, "config", r->cluster.config);
     json_str(&j, "socket", r->cluster.socket.host);
@@ -36,7 +36,7 @@ static struct json setup_begin_json(struct cli *cli, const struct setup_result *
     json_str(&j, "member_address", address);
     env_addr_format(&r->cluster.mysql, address, sizeof address);
     json_str(&j, "client_address", address);
-    json_str(&j, "page", r->page[0] ? r->page : NULL);
+    json_str(&j, "page", r->page[0] ? r->page : nullptr);
     return j;
 }
 
@@ -101,7 +101,7 @@ int cmd_join(struct cli *cli)
 {
     struct setup_result result;
     int rv = setup_join(setup_options_of(cli), cli->words[0],
-                        cli->nwords > 1 ? cli->words[1] : NULL, &cli->node, &result);
+                        cli->nwords > 1 ? cli->words[1] : nullptr, &cli->node, &result);
     if (rv) {
         return rv;
     }

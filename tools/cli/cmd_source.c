@@ -61,7 +61,7 @@ static int source_find_key(const char *word, size_t *key, const char **value)
     for (size_t i = 0; i < NKEYS; i++) {
         if (strlen(KEYS[i].key) == n && strncasecmp(word, KEYS[i].key, n) == 0) {
             *key = i;
-            *value = equals ? equals + 1 : NULL;
+            *value = equals ? equals + 1 : nullptr;
             return *value ? OUTCOME_OK
                           : report_usage("source set: %s needs a value: %s=...", KEYS[i].key,
                                          KEYS[i].key);
@@ -162,7 +162,7 @@ static int source_set_link(struct cli *cli, const char *values[NKEYS])
 
 int cmd_source_set(struct cli *cli)
 {
-    const char *values[NKEYS] = {NULL};
+    const char *values[NKEYS] = {nullptr};
     int rv = source_read_keys(cli, values);
     rv = rv ? rv : node_connect(&cli->node); /* first, so that nobody types a password in vain */
     rv = rv ? rv : source_set_link(cli, values);

@@ -49,14 +49,14 @@ static void sql_json_result(struct buf *b, const struct result *r)
     if (r->has_rows) {
         json_open(&j, "columns", '[');
         for (size_t i = 0; i < r->ncols; i++) {
-            json_str(&j, NULL, result_column_name(r, i));
+            json_str(&j, nullptr, result_column_name(r, i));
         }
         json_close(&j, ']');
         json_open(&j, "rows", '[');
         for (size_t row = 0; row < r->nrows; row++) {
-            json_open(&j, NULL, '[');
+            json_open(&j, nullptr, '[');
             for (size_t i = 0; i < r->ncols; i++) {
-                json_cell(&j, NULL, r, row, i);
+                json_cell(&j, nullptr, r, row, i);
             }
             json_close(&j, ']');
         }

@@ -58,8 +58,8 @@ static int status_find_gate(struct cli *cli)
     LOCAL_STR(without) = mem_printf("%s/gate-*/gate.cnf", dir);
     LOCAL_BUF(commands, CLI_STATEMENT_MAX);
     glob_t found = {};
-    (void)glob(with_systemd, 0, NULL, &found);
-    (void)glob(without, GLOB_APPEND, NULL, &found);
+    (void)glob(with_systemd, 0, nullptr, &found);
+    (void)glob(without, GLOB_APPEND, nullptr, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         buf_printf(&commands, "\n  holdfast --defaults-file %s status", found.gl_pathv[i]);
     }

@@ -50,11 +50,11 @@ static void show_archive_json(struct buf *out, const struct result *archive,
         }
         json_close(&j, '}');
     } else {
-        json_str(&j, "archive", NULL);
+        json_str(&j, "archive", nullptr);
     }
     json_open(&j, "members", '[');
     for (size_t row = 0; row < members->nrows; row++) {
-        json_open(&j, NULL, '{');
+        json_open(&j, nullptr, '{');
         json_cell(&j, "node_id", members, row, 0);
         json_cell(&j, "state", members, row, 1);
         json_cell(&j, "last_error", members, row, 2);

@@ -114,7 +114,7 @@ static int user_grant_roles(struct cli *cli, const struct account_name *account,
         }
     }
     buf_str(&verb, " ON *.* TO");
-    return user_run_statement(cli, buf_cstr(&verb), account, NULL, NULL, "");
+    return user_run_statement(cli, buf_cstr(&verb), account, nullptr, nullptr, "");
 }
 
 /* Reads --auth. *plugin: NULL: the node's setting default_auth decides. */
@@ -122,7 +122,7 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
 {
     *plugin = cli->options.user.auth && strcmp(cli->options.user.auth, "default") != 0
                   ? cli->options.user.auth
-                  : NULL;
+                  : nullptr;
     return !*plugin || !strcmp(*plugin, "caching_sha2_password") ||
                    !strcmp(*plugin, "mysql_native_password")
                ? OUTCOME_OK
@@ -204,7 +204,7 @@ static int user_check_relay(struct cli *cli, const struct account_name *account,
     struct attempt attempt = run_attempt(&r);
     if (!relay_account_check(&r) && !is_new) {
         report_warn("%s", r.failure.text);
-        run_recover(&r, attempt, NULL);
+        run_recover(&r, attempt, nullptr);
     }
     if (run_ok(&r) && grants_host_is_anywhere(account->host)) {
         report_note(MSG_RELAY_FROM_ANYWHERE, account->name);
@@ -258,7 +258,7 @@ int cmd_user_add(struct cli *cli)
     }
     rv = user_grant_roles(cli, &account, grants);
     if (rv == OUTCOME_FAILED) {
-        int dropped = user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
+        int dropped = user_run_statement(cli, "DROP USER", &account, nullptr, nullptr, "");
         return report_error(
             ERROR_statement_refused,
             dropped
@@ -282,8 +282,9 @@ int cmd_user_set(struct cli *cli)
     }
     if (!rv) {
         rv = cli->options.user.relay
-                 ? user_set_password(cli, "ALTER USER", &account, NULL, buf_cstr(&options))
-                 : user_run_statement(cli, "ALTER USER", &account, NULL, NULL, buf_cstr(&options));
+                 ? user_set_password(cli, "ALTER USER", &account, nullptr, buf_cstr(&options))
+                 : user_run_statement(cli, "ALTER USER", &account, nullptr, nullptr,
+                                      buf_cstr(&options));
     }
     if (!rv) {
         user_warn_of_statements(cli);
@@ -315,7 +316,7 @@ int cmd_user_passwd(struct cli *cli)
     if (!rv && token_is_host_account(account.name)) {
         report_warn(MSG_HOST_NEEDS_PASSWORD);
     }
-    rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, NULL, "");
+    rv = rv ? rv : user_set_password(cli, "ALTER USER", &account, nullptr, "");
     if (!rv) {
         user_warn_replicas(cli, &account);
     }
@@ -326,7 +327,7 @@ int cmd_user_drop(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
-    rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, NULL, NULL, "");
+    rv = rv ? rv : user_run_statement(cli, "DROP USER", &account, nullptr, nullptr, "");
     return cli_done(cli, rv, "The account was removed.");
 }
 
@@ -347,6 +348,6 @@ int cmd_user_release(struct cli *cli)
         rv = report_usage("invalid server_id '%s'; holdfast user holds lists them", cli->words[1]);
     }
     snprintf(reader, sizeof reader, " READER %lu", server_id);
-    rv = rv ? rv : user_run_statement(cli, "RELEASE HOLD", &account, NULL, NULL, reader);
+    rv = rv ? rv : user_run_statement(cli, "RELEASE HOLD", &account, nullptr, nullptr, reader);
     return cli_done(cli, rv, "No files are held for this reader any more.");
 }

@@ -38,7 +38,7 @@ const struct command *command_find(char *const *words, size_t nwords, size_t *us
             return &COMMANDS_TABLE[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct option_row *commands_find_option(const char *name, size_t n)
@@ -74,7 +74,7 @@ const char *command_replacement(const char *typed)
             return removed[i][1];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns how many characters must be inserted, removed or replaced to turn `a` into `b`
@@ -117,7 +117,7 @@ const char *command_guess(const char *typed)
             return synonyms[i][1];
         }
     }
-    const char *best = NULL;
+    const char *best = nullptr;
     size_t least = 3; /* smallest edit distance so far; 3 allows up to two typing errors */
     for (size_t i = 0; i < commands_count_listed(); i++) {
         const char *name = COMMANDS_TABLE[i].name;

@@ -98,7 +98,7 @@ static void main_check_failed(const char *message)
     if (main_cli.json) {
         report_remember(&(struct error){.name = ERROR_internal_error}, message);
         main_put_failure(&main_cli, OUTCOME_FAILED);
-        (void)out_print(STDOUT_FILENO, &main_cli.out, NULL);
+        (void)out_print(STDOUT_FILENO, &main_cli.out, nullptr);
     }
     _exit(main_cli.options.status.check ? CHECK_IS_UNKNOWN : EXIT_INTERNAL_ERROR);
 }

@@ -69,7 +69,7 @@ static int option_set_timeout(struct cli *cli, const struct option_row *row, con
 
 int option_set_time(struct cli *cli, const struct option_row *row, const char *value)
 {
-    return when_parse(value, time(NULL), option_member(cli, row))
+    return when_parse(value, time(nullptr), option_member(cli, row))
                ? OUTCOME_OK
                : report_usage("--%s: invalid time '%s'. Give " WHEN_FORMS, row->name, value);
 }
@@ -127,7 +127,7 @@ static int option_set_port(struct cli *cli, const struct option_row *row, const 
 static int option_set_password(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->ask_password = !value;
-    cli->has_password = value != NULL;
+    cli->has_password = value != nullptr;
     if (value) {
         size_t n = strlen(value);
         if (n >= sizeof cli->node.password) {
@@ -243,15 +243,15 @@ const struct option_row COMMON_OPTIONS[] = {
            "disabled, preferred (default), required, verify_ca, verify_identity",
            TLS_MODE(node.tls), .complete = "disabled preferred required verify_ca verify_identity"),
     OPTION("ssl-ca", "FILE", "certificates to trust (PEM); implies verify_ca", TEXT(node.tls.ca)),
-    OPTION("get-server-public-key", NULL,
+    OPTION("get-server-public-key", nullptr,
            "without TLS: send the password encrypted with a key that the server itself sends",
            FLAG(node.public_key)),
     OPTION("defaults-file", "FILE", "read options from FILE instead of ~/.holdfast.cnf",
            TEXT(defaults_file)),
-    OPTION("verbose", NULL, "also show the SQL statements of a change; in status, more details",
+    OPTION("verbose", nullptr, "also show the SQL statements of a change; in status, more details",
            FLAG(options.run.verbose)),
-    OPTION("help", NULL, "show this help, or that of a command", FLAG(help)),
-    OPTION("version", NULL, "show the version of this program", FLAG(version), .letter = 'V'),
+    OPTION("help", nullptr, "show this help, or that of a command", FLAG(help)),
+    OPTION("version", nullptr, "show the version of this program", FLAG(version), .letter = 'V'),
     {},
 };
 
@@ -267,5 +267,5 @@ const struct option_row *option_find(const struct option_row *list, const char *
             return o;
         }
     }
-    return NULL;
+    return nullptr;
 }

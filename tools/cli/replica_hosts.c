@@ -83,7 +83,7 @@ static void list_put_dsns(const struct topology *t, const char *name, struct buf
 int cli_list_replica_hosts(struct cli *cli)
 {
     const char *table = cli->options.server_list.dsn_table,
-               *dot = table ? strchr(table, '.') : NULL;
+               *dot = table ? strchr(table, '.') : nullptr;
     LOCAL_TOPOLOGY(t);
     if (cli->json || (table && cli->options.server_list.hosts)) {
         return report_usage("give only one of --dsn-table, --replica-hosts and --format json");

@@ -10,8 +10,8 @@
 #define READER_OPTIONS \
     OPTION("tables", "LIST", "limit its readers to these tables: 'shop.*,crm.people', or all", \
            TEXT(options.user.tables)), \
-        OPTION("unpack", NULL, "decompress events for its readers", FLAG(options.user.unpack)), \
-        OPTION("relay", NULL, "pass its queries on to a database server, for snapshots", \
+        OPTION("unpack", nullptr, "decompress events for its readers", FLAG(options.user.unpack)), \
+        OPTION("relay", nullptr, "pass its queries on to a database server, for snapshots", \
                FLAG(options.user.relay)), \
         OPTION("hold", "DURATION", \
                "keep files for a disconnected reader for this long: 36h, 7d, or off", \
@@ -25,7 +25,7 @@
     OPTION("wait", "DURATION", \
            "timeout of the change (none; a minute for a node that does not join)", \
            SECONDS(options.member.wait)), \
-        OPTION("no-wait", NULL, "do not wait until it is done", FLAG(options.member.no_wait))
+        OPTION("no-wait", nullptr, "do not wait until it is done", FLAG(options.member.no_wait))
 
 #define LOCAL_SERVER_FILES \
     OPTION("server-config", "FILE", \
@@ -45,7 +45,7 @@
             TEXT(options.run.password_file), .in_introduction = true)
 
 #define CANDIDATE_OPTIONS \
-    OPTION("allow-errant", NULL, "accept errant transactions, which only HOST has", \
+    OPTION("allow-errant", nullptr, "accept errant transactions, which only HOST has", \
            FLAG(options.manage.allow_errant)), \
         OPTION("waive", "CHECK,...", \
                "ignore these checks from now on; holdfast status shows the waiver", \
@@ -55,7 +55,7 @@
                .set = option_set_priority)
 
 #define NO_ACCOUNT(member) \
-    OPTION("no-account", NULL, \
+    OPTION("no-account", nullptr, \
            "do not create the failover account; the nodes then cannot watch or move replicas", \
            FLAG(options.member.no_account))
 
@@ -81,9 +81,9 @@
                TEXT(options.run.cert), .in_introduction = true), \
         OPTION("db-ssl-key", "FILE", "its key", TEXT(options.run.key), .in_introduction = true)
 
-#define UNATTENDED OPTION("unattended", NULL, NULL, FLAG(options.run.unattended))
+#define UNATTENDED OPTION("unattended", nullptr, nullptr, FLAG(options.run.unattended))
 
-#define RESULT_FD OPTION("result-fd", "N", NULL, .set = option_set_result_fd)
+#define RESULT_FD OPTION("result-fd", "N", nullptr, .set = option_set_result_fd)
 
 #define PRIVATE_SERVER \
     OPTION("server-user", "USER", \
@@ -122,11 +122,11 @@
                TEXT(options.token.expires))
 
 #define DRY_RUN \
-    OPTION("dry-run", NULL, "only show what would be done", FLAG(options.run.dry_run), \
+    OPTION("dry-run", nullptr, "only show what would be done", FLAG(options.run.dry_run), \
            .in_introduction = true)
 
 #define YES \
-    OPTION("yes", NULL, "print warnings, but do not ask whether to continue", \
+    OPTION("yes", nullptr, "print warnings, but do not ask whether to continue", \
            FLAG(options.run.yes), .in_introduction = true)
 
 #define ASSUME \

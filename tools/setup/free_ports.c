@@ -32,10 +32,10 @@ static int note_named_ports(void *arg, const char *section, const char *key, con
                      : !strcmp(section, "mysql") ? PORT_CLIENTS
                                                  : PORT_HTTP;
     LOCAL_STR(copy) = mem_str(value);
-    char *rest = !strcmp(key, "listen") || !strcmp(key, "initial_cluster") ? copy : NULL, *word;
+    char *rest = !strcmp(key, "listen") || !strcmp(key, "initial_cluster") ? copy : nullptr, *word;
     while ((word = strsep(&rest, ",@ \t"))) {
         struct env_addr addr;
-        if (word[strspn(word, "0123456789")] && !env_addr_parse(word, usual, &addr, NULL)) {
+        if (word[strspn(word, "0123456789")] && !env_addr_parse(word, usual, &addr, nullptr)) {
             ports->named[addr.port] = true;
         }
     }
@@ -71,7 +71,7 @@ static bool port_is_ephemeral(unsigned port)
         return false;
     }
     unsigned long first = strtoul(buf_cstr(&text), &rest, 10);
-    return port >= first && port <= strtoul(rest, NULL, 10);
+    return port >= first && port <= strtoul(rest, nullptr, 10);
 }
 
 /* Returns 0 or an errno. It binds as holdfastd does. */

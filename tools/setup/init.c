@@ -27,7 +27,7 @@ static int init_check_repeated(const struct new_node *n)
             "the name '%s' is taken by the node in %s, which this command did not create; choose another name with --name",
             c->name, c->config);
     }
-    if (!new_node_has_data(n, NULL)) {
+    if (!new_node_has_data(n, nullptr)) {
         return new_node_refuse(
             n,
             "the node of this name has lost its data; if its cluster has other members, it has to come back with holdfast join");
@@ -45,7 +45,7 @@ static int init_write_files(struct new_node *n)
             : new_node_write_secret(n, (struct span){(const uint8_t *)secret, 2 * SECRET_BYTES});
     explicit_bzero(secret, sizeof secret);
     rv = rv ? rv : new_node_write_first_start(n);
-    return rv ? rv : new_node_write_config(n, &n->cluster->raft, NULL);
+    return rv ? rv : new_node_write_config(n, &n->cluster->raft, nullptr);
 }
 
 /* After an interrupted command, somebody may have chosen a retention already. */

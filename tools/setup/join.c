@@ -37,7 +37,7 @@ static const struct local_cluster *join_find_earlier(const struct new_node *n,
             return &n->clusters.all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Finds a node of this machine that has the address of a member, under whatever name. */
@@ -53,7 +53,7 @@ static const struct local_cluster *join_find_member(const struct new_node *n,
             return &n->clusters.all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A node gets the id of an awaited member only if it has that member's address. So it prefers the
@@ -63,7 +63,7 @@ static uint16_t join_prefer_port(const struct token_answer *answer, const char *
     LOCAL_STR(awaited) = mem_str(answer->awaited);
     struct env_addr addr;
     for (char *rest = awaited; rest;) {
-        if (!env_addr_parse(strsep(&rest, " "), 0, &addr, NULL) && !strcmp(addr.host, host)) {
+        if (!env_addr_parse(strsep(&rest, " "), 0, &addr, nullptr) && !strcmp(addr.host, host)) {
             return addr.port;
         }
     }
@@ -78,7 +78,7 @@ static int join_use_token(struct new_node *n, struct joining *j)
     new_node_say(n, "  join the cluster %s as %s", n->cluster->name, request.address);
     int rv = n->options->dry_run
                  ? OUTCOME_OK
-                 : token_redeem(&j->member, &j->token, &request, j->timeout, &j->answer, NULL);
+                 : token_redeem(&j->member, &j->token, &request, j->timeout, &j->answer, nullptr);
     if (rv == OUTCOME_FAILED && j->answer.verdict == TOKEN_REFUSED && !n->was_pending) {
         (void)new_node_finish(n); /* nothing was begun, so nothing is to be finished */
     }
@@ -95,7 +95,7 @@ static int join_write_files(struct new_node *n, struct joining *j)
     struct env_addr own;
     int rv = token_redeem(&j->member, &j->token, &(struct token_request){.kind = TOKEN_FOR_NODE},
                           j->timeout, &j->answer, &own);
-    const struct local_cluster *member = rv ? NULL : join_find_member(n, &j->answer);
+    const struct local_cluster *member = rv ? nullptr : join_find_member(n, &j->answer);
     if (member) {
         return new_node_name(n, member->name);
     }

@@ -31,7 +31,7 @@ void maintenance_say(const struct maintenance *m, const char *fmt, ...)
     out_text(&line, "", buf_cstr(&text), "\n");
     progress_clear();
     if (!m->json) {
-        (void)out_print(STDOUT_FILENO, &line, NULL); /* a closed pipe must not stop the work */
+        (void)out_print(STDOUT_FILENO, &line, nullptr); /* a closed pipe must not stop the work */
     }
 }
 
@@ -42,7 +42,7 @@ void maintenance_tell(const struct maintenance *m, const char *name, const char 
     BUF_FORMAT(&text, fmt);
     maintenance_say(m, "%s: %s", name, buf_cstr(&text));
     if (m->json) {
-        json_open(m->json, NULL, '{');
+        json_open(m->json, nullptr, '{');
         json_str(m->json, "name", name);
         json_str(m->json, "state", state);
         json_str(m->json, "text", buf_cstr(&text));

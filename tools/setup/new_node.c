@@ -76,7 +76,7 @@ static int new_node_read_options(struct new_node *n)
 
 static int new_node_find_user(struct new_node *n)
 {
-    const struct passwd *user = n->detached ? NULL : getpwnam("holdfast");
+    const struct passwd *user = n->detached ? nullptr : getpwnam("holdfast");
     n->uid = user ? user->pw_uid : geteuid();
     n->gid = user ? user->pw_gid : getegid();
     if (n->detached) {
@@ -101,7 +101,7 @@ static int new_node_make_directory(const char *path, mode_t mode)
     LOCAL_STR(made) = mem_printf("%s/", path);
     for (char *slash = made; (slash = strchr(slash + 1, '/'));) {
         *slash = 0;
-        if (!file_make_directory(made, mode, NULL)) {
+        if (!file_make_directory(made, mode, nullptr)) {
             return report_error(ERROR_file_error, "cannot create %s: %s", made, strerror(errno));
         }
         *slash = '/';
@@ -154,7 +154,7 @@ int new_node_open(struct new_node *n, const struct setup_options *options,
     n->options = options;
     n->result = result;
     n->cluster = &result->cluster;
-    n->detached = local_clusters_own_dir(options->dir) != NULL;
+    n->detached = local_clusters_own_dir(options->dir) != nullptr;
     int rv = new_node_read_options(n);
     rv = rv ? rv : new_node_find_user(n);
     rv = rv ? rv : new_node_find_directory(n);
@@ -214,7 +214,7 @@ int new_node_name(struct new_node *n, const char *name)
     snprintf(n->secret, sizeof n->secret, "%s/%s%s%s", n->dir, name, n->detached ? "/" : ".",
              "secret");
     n->was_pending = !access(n->pending, F_OK);
-    n->result->existed = found != NULL;
+    n->result->existed = found != nullptr;
     if (found) {
         *n->cluster = *found;
     } else if (new_node_lay_out(n, name)) {
@@ -227,7 +227,7 @@ int new_node_name(struct new_node *n, const char *name)
 void setup_list_remains(const char *dir_option, const struct local_cluster *c, struct buf *out)
 {
     struct service s = service_of_node(dir_option, c);
-    const char *dir = s.dir[0] ? s.dir : local_clusters_dir(NULL);
+    const char *dir = s.dir[0] ? s.dir : local_clusters_dir(nullptr);
     LOCAL_STR(secret) = mem_printf("%s/%s.secret", dir, c->name);
     buf_printf(out, "  the configuration  %s/%s.conf\n", dir, c->name);
     if (s.dir[0]) {
@@ -286,14 +286,14 @@ static int refuse_any_key(void *arg, const char *section, const char *key, const
 static int new_node_check_remains(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
-    bool has_settings = ini_parse(c->config, refuse_any_key, NULL) > 0;
+    bool has_settings = ini_parse(c->config, refuse_any_key, nullptr) > 0;
     /* An interrupted init may have left that file. A node that joins must not find it. */
-    bool has_data = new_node_has_data(n, n->was_pending && n->is_init ? NEW_CLUSTER_FILE : NULL);
+    bool has_data = new_node_has_data(n, n->was_pending && n->is_init ? NEW_CLUSTER_FILE : nullptr);
     const char *path = has_settings                                  ? c->config
                        : has_data                                    ? c->data_dir
                        : !n->was_pending && !access(n->secret, F_OK) ? n->secret
-                                                                     : NULL;
-    LOCAL_STR(why) = path ? mem_printf("%s exists already", path) : NULL;
+                                                                     : nullptr;
+    LOCAL_STR(why) = path ? mem_printf("%s exists already", path) : nullptr;
     return path ? new_node_refuse(n, why) : OUTCOME_OK;
 }
 
@@ -305,7 +305,7 @@ static int take_pending_key(void *arg, const char *section, const char *key, con
         hex_write(n->claim, claim, sizeof claim);
     } else if (!strcmp(key, "listen")) {
         (void)env_addr_parse(
-            value, 0, strcmp(section, "raft") ? &n->cluster->mysql : &n->cluster->raft, NULL);
+            value, 0, strcmp(section, "raft") ? &n->cluster->mysql : &n->cluster->raft, nullptr);
     }
     return 1;
 }
@@ -378,7 +378,7 @@ int new_node_write_first_start(struct new_node *n)
     }
     /* Root gives the directory away last, and only if it is still root's. */
     struct owner owner;
-    return owner_find(dir, &owner, NULL) || (!owner.uid && lchown(dir, n->uid, n->gid))
+    return owner_find(dir, &owner, nullptr) || (!owner.uid && lchown(dir, n->uid, n->gid))
                ? report_error(ERROR_file_error, "cannot change the owner of %s: %s", dir,
                               strerror(errno))
                : OUTCOME_OK;
@@ -389,7 +389,7 @@ int new_node_write_config(struct new_node *n, const struct env_addr *member, con
     const struct local_cluster *c = n->cluster;
     char mysql[300], raft[300], other[300];
     LOCAL_BUF(text, FILE_MAX);
-    if (!file_read_config(c->config, &text, NULL) && errno != ENOENT) {
+    if (!file_read_config(c->config, &text, nullptr) && errno != ENOENT) {
         return report_error(ERROR_file_error, "cannot read %s: %s", c->config, strerror(errno));
     }
     env_addr_format(&c->mysql, mysql, sizeof mysql);

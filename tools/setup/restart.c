@@ -45,7 +45,7 @@ struct restart {
 /* The check runs as the node's user, because root can read files that this user cannot. */
 static int check_configuration(const struct local_cluster *cluster)
 {
-    const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", NULL};
+    const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", nullptr};
     int status = 1;
     struct errmsg em;
     if (local_cluster_check(cluster, &em)) {

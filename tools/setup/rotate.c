@@ -53,7 +53,7 @@ struct member_keys {
 
 static uint64_t key_number(const struct result *rows, size_t row, enum answer_column column)
 {
-    return strtoull(rows_text(rows, row, column), NULL, 10);
+    return strtoull(rows_text(rows, row, column), nullptr, 10);
 }
 
 static struct member_keys keys_of_rows(const struct result *rows)
@@ -96,7 +96,7 @@ static struct member_keys keys_await(struct run *r)
             k = keys_of_rows(&r->rows);
         } else if (!r->failure.number && r->failure.name != ERROR_interrupted) {
             snprintf(k.trouble, sizeof k.trouble, "%.600s", r->failure.text);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
         if (!k.trouble[0]) {
             break;
@@ -157,7 +157,7 @@ static void secret_step(struct run *r, struct member_keys *k, const char *step, 
 {
     LOCAL_STR(sql) = id ? mem_printf("ALTER CLUSTER SECRET %s %" PRIu64, step, id)
                         : mem_printf("ALTER CLUSTER SECRET %s", step);
-    run_show(r, NULL, "%s", sql);
+    run_show(r, nullptr, "%s", sql);
     if (run_ok(r) && !r->options.dry_run) {
         *k = keys_take_step(r, sql);
         if (k->error[0]) {
@@ -285,7 +285,7 @@ void rotate_certificates(struct run *r)
     bool has_own = k.with_configured_certificate < k.n;
     if (has_own) {
         run_step(r, "Generate a new certificate on each node");
-        run_show(r, NULL, "ALTER CLUSTER CERTIFICATES PREPARE");
+        run_show(r, nullptr, "ALTER CLUSTER CERTIFICATES PREPARE");
     }
     if (has_own && run_ok(r) && !r->options.dry_run) {
         keys_take_step(r, "ALTER CLUSTER CERTIFICATES PREPARE");
@@ -298,7 +298,7 @@ void rotate_certificates(struct run *r)
         }
     }
     run_step(r, "Use the new certificates");
-    run_show(r, NULL, "ALTER CLUSTER CERTIFICATES SWITCH");
+    run_show(r, nullptr, "ALTER CLUSTER CERTIFICATES SWITCH");
     if (run_ok(r) && !r->options.dry_run) {
         k = keys_take_step(r, "ALTER CLUSTER CERTIFICATES SWITCH");
         run_done(r,

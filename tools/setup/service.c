@@ -61,7 +61,7 @@ struct service service_of_node(const char *dir_option, const struct local_cluste
 static int take_watch_key(void *arg, const char *section, const char *key, const char *value)
 {
     if (!strcmp(section, "http") && !strcmp(key, "listen")) {
-        (void)env_addr_parse(value, PORT_HTTP, arg, NULL);
+        (void)env_addr_parse(value, PORT_HTTP, arg, nullptr);
     }
     return 1;
 }
@@ -91,10 +91,10 @@ char *service_log_command(const struct service *s)
 
 static bool systemctl_succeeds(const struct service *s, const char *verb)
 {
-    const char *argv[] = {"systemctl", "--quiet", verb, s->unit, NULL};
+    const char *argv[] = {"systemctl", "--quiet", verb, s->unit, nullptr};
     pid_t pid;
     int status;
-    return !posix_spawnp(&pid, argv[0], NULL, NULL, (char **)(uintptr_t)argv, environ) &&
+    return !posix_spawnp(&pid, argv[0], nullptr, nullptr, (char **)(uintptr_t)argv, environ) &&
            waitpid(pid, &status, 0) == pid && !status;
 }
 
@@ -110,7 +110,7 @@ static int systemctl(const struct service *s, const char *verb)
 /* 0: the service does not run, or systemd does not answer. */
 static pid_t systemctl_main_pid(const struct service *s)
 {
-    const char *argv[] = {"systemctl", "show", "--value", "--property=MainPID", s->unit, NULL};
+    const char *argv[] = {"systemctl", "show", "--value", "--property=MainPID", s->unit, nullptr};
     posix_spawn_file_actions_t actions;
     char text[32] = "";
     int ends[2];
@@ -120,13 +120,14 @@ static pid_t systemctl_main_pid(const struct service *s)
     }
     posix_spawn_file_actions_init(&actions);
     posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-    int failure = posix_spawnp(&child, argv[0], &actions, NULL, (char **)(uintptr_t)argv, environ);
+    int failure = posix_spawnp(&child, argv[0], &actions, nullptr, (char **)(uintptr_t)argv,
+                               environ);
     posix_spawn_file_actions_destroy(&actions);
     close(ends[1]);
-    bool answered = !failure && waitpid(child, NULL, 0) == child &&
+    bool answered = !failure && waitpid(child, nullptr, 0) == child &&
                     read(ends[0], text, sizeof text - 1) > 0;
     close(ends[0]);
-    return answered ? (pid_t)strtol(text, NULL, 10) : 0;
+    return answered ? (pid_t)strtol(text, nullptr, 10) : 0;
 }
 
 /* ---- a detached process ---- */
@@ -150,8 +151,8 @@ static void detached_exec(const struct service *s)
 {
     LOCAL_STR(pid_path) = service_path(s, "pid");
     LOCAL_STR(config) = mem_printf("%s/%s.conf", s->dir, s->name);
-    const char *node[] = {"holdfastd", "--config", config, NULL};
-    const char *watch[] = {"holdfast-watch", "--all", "--dir", s->dir, NULL};
+    const char *node[] = {"holdfastd", "--config", config, nullptr};
+    const char *watch[] = {"holdfast-watch", "--all", "--dir", s->dir, nullptr};
     int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
     if (pid_file < 0 || fcntl(pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) ||
         ftruncate(pid_file, 0) || dprintf(pid_file, "%d\n", (int)getpid()) < 0 || chdir("/")) {
@@ -195,7 +196,7 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
 {
     for (double begin = clock_seconds(); clock_seconds() - begin < START_S; usleep(LOOK_US)) {
         bool ready = detached_pid(s) && conn_is_listening(&s->listens);
-        if (waitpid(child, NULL, WNOHANG) == child && !detached_pid(s)) {
+        if (waitpid(child, nullptr, WNOHANG) == child && !detached_pid(s)) {
             return detached_report_end(s, log, from);
         }
         if (ready) {
@@ -216,7 +217,7 @@ static int detached_check_owner(const struct service *s)
     const char *paths[] = {home, config};
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         struct owner owner;
-        if (owner_find(paths[i], &owner, NULL) ? errno != ENOENT : owner.uid != geteuid()) {
+        if (owner_find(paths[i], &owner, nullptr) ? errno != ENOENT : owner.uid != geteuid()) {
             return report_error(ERROR_unsafe_owner,
                                 "%s and %s have different owners; give both to the same user",
                                 s->dir, paths[i]);

@@ -39,7 +39,7 @@ void template_free(struct template_values *values)
 static const struct template_value *template_find(const struct template_values *values,
                                                   const char *at, size_t turn, bool *has_more)
 {
-    const struct template_value *found = NULL;
+    const struct template_value *found = nullptr;
     size_t seen = 0;
     for (const struct template_value *v = values->all; *at == '@' && v < values->all + values->n;
          v++) {

@@ -138,6 +138,6 @@ void tap_decode(struct tap_decoder *d, enum tap_side from, const uint8_t *data, 
     }
     if (d->why_blind) {
         tap_note(d, now, d->why_blind, out);
-        d->why_blind = NULL;
+        d->why_blind = nullptr;
     }
 }

@@ -159,7 +159,7 @@ static const char *command_name(uint8_t kind)
     case COM_SET_OPTION: return "set option";
     case COM_STMT_FETCH: return "fetch";
     case COM_RESET_CONNECTION: return "reset connection";
-    default: return NULL;
+    default: return nullptr;
     }
 }
 
@@ -168,7 +168,7 @@ static const char *command_name(uint8_t kind)
 static void describe_dump_request(struct tap_line *line)
 {
     struct binlog_dump dump;
-    if (command_binlog_dump(&line->packet, &dump, NULL)) {
+    if (command_binlog_dump(&line->packet, &dump, nullptr)) {
         buf_str(&line->text, " (malformed)");
         return;
     }
@@ -179,7 +179,7 @@ static void describe_dump_request(struct tap_line *line)
         LOCAL_GTIDS(set) = gtid_set_new(FLAVOUR_MYSQL);
         LOCAL_BUF(text, 16 * TAP_KEPT_MAX);
         struct cur c = cur_of(dump.gtids, dump.ngtids);
-        if (dump.ngtids && gtid_set_decode(set, &c, NULL)) {
+        if (dump.ngtids && gtid_set_decode(set, &c, nullptr)) {
             buf_str(&text, "(malformed)");
         }
         gtid_set_print(set, &text);
@@ -193,14 +193,14 @@ static void read_event(struct tap_decoder *d, const struct stream_packet *s, uin
 {
     struct event_gtid gtid;
     if (type == EVENT_FORMAT_DESCRIPTION) {
-        (void)event_format_read(s->event, s->n, &d->format, NULL);
+        (void)event_format_read(s->event, s->n, &d->format, nullptr);
     } else if (!d->format.version[0]) { /* so far only the event itself tells of its checksum */
         d->format.checksum = CHECKSUM_CRC32;
-        d->format.checksum = event_crc_check(&d->format, s->event, s->n, NULL) ? CHECKSUM_NONE
-                                                                               : CHECKSUM_CRC32;
+        d->format.checksum = event_crc_check(&d->format, s->event, s->n, nullptr) ? CHECKSUM_NONE
+                                                                                  : CHECKSUM_CRC32;
     }
     if (event_is_gtid(type)) {
-        bool is_read = !event_gtid_read(&d->format, s->event, s->n, &gtid, NULL);
+        bool is_read = !event_gtid_read(&d->format, s->event, s->n, &gtid, nullptr);
         d->gtid = is_read ? gtid.gtid : (struct gtid){};
     }
     event_info(&d->format, s->event, s->n, info);
@@ -215,8 +215,8 @@ static void describe_event(struct tap_decoder *d, struct tap_line *line)
     /* An event's time may begin with the magic byte too, so its size has to decide. */
     bool semisync = p->len >= SEMISYNC_HEAD + EVENT_HEADER_SIZE && p->data[1] == SEMISYNC_MAGIC &&
                     event_size(p->data + SEMISYNC_HEAD) == line->size - SEMISYNC_HEAD;
-    if (stream_parse(p, semisync, &s, NULL) || s.kind != STREAM_EVENT ||
-        event_peek(s.event, s.n, &h, NULL)) {
+    if (stream_parse(p, semisync, &s, nullptr) || s.kind != STREAM_EVENT ||
+        event_peek(s.event, s.n, &h, nullptr)) {
         tap_lose_track(d);
         return;
     }
@@ -322,7 +322,7 @@ static void describe_command(struct tap_decoder *d, struct tap_line *line)
     case COM_QUERY:
     case COM_INIT_DB:
     case COM_STMT_PREPARE:
-        if (kind == COM_QUERY && command_query(p, d->caps, &text, &n, NULL)) {
+        if (kind == COM_QUERY && command_query(p, d->caps, &text, &n, nullptr)) {
             buf_str(&line->text, " (malformed)");
             blank_from(line, 1);
         } else {
@@ -333,7 +333,7 @@ static void describe_command(struct tap_decoder *d, struct tap_line *line)
     case COM_CHANGE_USER: put_user(line, &c); return;
     case COM_REGISTER_SLAVE:
         blank_from(line, 5); /* report_password follows */
-        if (!command_register_slave(p, &replica, NULL)) {
+        if (!command_register_slave(p, &replica, nullptr)) {
             buf_printf(&line->text, " server_id=%lu port=%u", (unsigned long)replica.server_id,
                        replica.port);
             put_name(line, " host=", replica.host, strlen(replica.host));
@@ -563,7 +563,7 @@ static void describe_column(struct tap_decoder *d, struct tap_line *line)
 {
     enum { NAME_FIELD = 4 }; /* after catalog, database, table and original table */
     struct cur c = cur_of(line->packet.data, line->packet.len);
-    const uint8_t *name = NULL;
+    const uint8_t *name = nullptr;
     size_t n = 0;
     for (int field = 0; field <= NAME_FIELD; field++) {
         name = cur_lenenc_bytes(&c, &n);

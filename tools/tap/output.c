@@ -51,7 +51,7 @@ static void *write_lines(void *arg)
     buf_free(&o->waiting);
     pthread_mutex_unlock(&o->lock);
     buf_free(&lines);
-    return NULL;
+    return nullptr;
 }
 
 struct tap_output *tap_output_open(int fd, const char *name)
@@ -59,11 +59,11 @@ struct tap_output *tap_output_open(int fd, const char *name)
     struct tap_output *o = MEM_NEW(struct tap_output, .fd = fd, .name = name,
                                    .waiting.max = 2 * WAITING_MAX);
     pthread_t thread;
-    pthread_mutex_init(&o->lock, NULL);
-    pthread_cond_init(&o->has_lines, NULL);
-    if (pthread_create(&thread, NULL, write_lines, o)) {
+    pthread_mutex_init(&o->lock, nullptr);
+    pthread_cond_init(&o->has_lines, nullptr);
+    if (pthread_create(&thread, nullptr, write_lines, o)) {
         mem_free(o);
-        return NULL;
+        return nullptr;
     }
     pthread_detach(thread);
     return o;

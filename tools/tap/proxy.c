@@ -165,7 +165,7 @@ static void pass_bytes(struct tap_connection *c, enum tap_side from)
 static void *pass_server_bytes(void *arg)
 {
     pass_bytes(arg, TAP_SERVER);
-    return NULL;
+    return nullptr;
 }
 
 static void free_connection(struct tap_connection *c)
@@ -188,14 +188,14 @@ static void *serve_client(void *arg)
     c->fds[TAP_SERVER] = open_socket(&tap.target, false, &why);
     if (c->fds[TAP_SERVER] < 0) {
         note_connection(c, "the server is unreachable: %s", why);
-    } else if (pthread_create(&other, NULL, pass_server_bytes, c)) {
+    } else if (pthread_create(&other, nullptr, pass_server_bytes, c)) {
         note_connection(c, "refused: cannot start a thread");
     } else {
         pass_bytes(c, TAP_CLIENT);
-        pthread_join(other, NULL);
+        pthread_join(other, nullptr);
     }
     free_connection(c);
-    return NULL;
+    return nullptr;
 }
 
 /* Returns false if no client was accepted. */
@@ -218,8 +218,8 @@ static bool accept_client(int listener, unsigned number)
     (void)getnameinfo((struct sockaddr *)&peer, size, host, sizeof host, port, sizeof port,
                       NI_NUMERICHOST | NI_NUMERICSERV);
     snprintf(c->client, sizeof c->client, "%s:%s", host, port);
-    pthread_mutex_init(&c->lock, NULL);
-    if (pthread_create(&thread, NULL, serve_client, c)) {
+    pthread_mutex_init(&c->lock, nullptr);
+    if (pthread_create(&thread, nullptr, serve_client, c)) {
         note_connection(c, "refused: cannot start a thread");
         free_connection(c);
     } else {
@@ -254,7 +254,7 @@ static int open_outputs(const char *path)
         return report_error(ERROR_file_error, "cannot open %s: %s", path, strerror(errno));
     }
     tap.terminal = tap_output_open(STDOUT_FILENO, "standard output");
-    tap.file = path ? tap_output_open(fd, path) : NULL;
+    tap.file = path ? tap_output_open(fd, path) : nullptr;
     return tap.terminal && (tap.file || !path)
                ? OUTCOME_OK
                : report_error(ERROR_system_error, "cannot start a thread");
@@ -284,7 +284,7 @@ int tap_run(const char *listen, const char *target, const struct tap_options *op
     sigemptyset(&stop);
     sigaddset(&stop, SIGINT);
     sigaddset(&stop, SIGTERM);
-    sigprocmask(SIG_BLOCK, &stop, NULL); /* before the first thread, which inherits this */
+    sigprocmask(SIG_BLOCK, &stop, nullptr); /* before the first thread, which inherits this */
     struct pollfd waits[] = {{.fd = open_socket(&own, true, &why), .events = POLLIN},
                              {.fd = signalfd(-1, &stop, SFD_CLOEXEC), .events = POLLIN}};
     if (waits[0].fd < 0 || waits[1].fd < 0) {

@@ -22,12 +22,12 @@ enum { DISK_NOT_READY_S = 5, DISK_HANGS_S = 30 };
 static const char *read_variable(struct watch *watch, enum status_variable variable,
                                  struct result *status)
 {
-    return node_query(&watch->node, NODE_STATUS, status) ? NULL : status_value(status, variable);
+    return node_query(&watch->node, NODE_STATUS, status) ? nullptr : status_value(status, variable);
 }
 
 static bool disk_hangs(const struct result *status, long limit, struct buf *text)
 {
-    long writing = strtol(status_shown(status, STATUS_log_writing), NULL, 10);
+    long writing = strtol(status_shown(status, STATUS_log_writing), nullptr, 10);
     if (writing > limit) {
         buf_printf(text, "the log's disk has not answered for %ld s\n", writing);
     }
@@ -81,7 +81,7 @@ static const char *find_voter_trouble(const struct result *members)
     return trouble[0]           ? trouble
            : !has_leader        ? "has no working leader; see holdfast status"
            : stored < committed ? "has not caught up"
-                                : NULL;
+                                : nullptr;
 }
 
 /* A rolling update waits for this answer before it stops the next node. */
@@ -115,8 +115,8 @@ bool watch_has_majority(struct watch *watch)
 {
     LOCAL_RESULT(r);
     return !node_query(&watch->node, "SHOW STATUS LIKE 'Holdfast_voters%'", &r) &&
-           strtoul(status_shown(&r, STATUS_voters_up), NULL, 10) >
-               strtoul(status_shown(&r, STATUS_voters), NULL, 10) / 2;
+           strtoul(status_shown(&r, STATUS_voters_up), nullptr, 10) >
+               strtoul(status_shown(&r, STATUS_voters), nullptr, 10) / 2;
 }
 
 /* A load balancer must tell "no" (404) from "unknown" (503). Only a majority can say no. While the

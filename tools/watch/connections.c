@@ -54,7 +54,7 @@ static void unlist_connection(struct connection *c)
 
 static void drop_a_connection(void)
 {
-    struct connection *chosen = NULL;
+    struct connection *chosen = nullptr;
     for (struct connection *c = TAILQ_FIRST(&all.list); c; c = TAILQ_NEXT(c, link)) {
         unsigned size = all.of_group[c->group], most = chosen ? all.of_group[chosen->group] : 0;
         if (!chosen || size > most || (size == most && chosen->is_busy && !c->is_busy)) {

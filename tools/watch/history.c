@@ -17,8 +17,8 @@ static void take_bucket(struct sample *s, const char *name, const char *value)
     static const char total[] = "holdfast_ack_duration_seconds_bucket{stage=\"total\",le=\"";
     if (!strncmp(name, total, sizeof total - 1) && s->n_buckets < HISTORY_BUCKETS) {
         /* strtod reads "+Inf", too */
-        s->slower_than[s->n_buckets] = strtod(name + sizeof total - 1, NULL);
-        s->below[s->n_buckets++] = strtod(value, NULL);
+        s->slower_than[s->n_buckets] = strtod(name + sizeof total - 1, nullptr);
+        s->below[s->n_buckets++] = strtod(value, nullptr);
     }
 }
 
@@ -38,9 +38,9 @@ static void read_sample(struct node *node, struct sample *s)
     for (size_t i = 0; i < r.nrows; i++) {
         const char *name = rows_text(&r, i, METRIC_Sample), *value = rows_text(&r, i, METRIC_Value);
         if (!strcmp(name, "holdfast_transactions_total")) {
-            s->transactions = strtod(value, NULL);
+            s->transactions = strtod(value, nullptr);
         } else if (!strcmp(name, "holdfast_raft_term")) {
-            s->term = strtod(value, NULL);
+            s->term = strtod(value, nullptr);
         }
         take_bucket(s, name, value);
     }
@@ -72,8 +72,8 @@ static double read_highest_lag(struct node *node)
     (void)node_try(node, "SHOW TOPOLOGY", &r);
     for (size_t i = 0; i < r.nrows; i++) {
         const char *lag = rows_text(&r, i, TOPOLOGY_Lag_seconds);
-        double unwanted = strtod(lag, NULL) -
-                          strtod(rows_text(&r, i, TOPOLOGY_Delay_seconds), NULL);
+        double unwanted = strtod(lag, nullptr) -
+                          strtod(rows_text(&r, i, TOPOLOGY_Delay_seconds), nullptr);
         if (lag[0] && highest < (unwanted > 0 ? unwanted : 0)) {
             highest = unwanted > 0 ? unwanted : 0;
         }
@@ -93,7 +93,7 @@ void history_take_sample(struct history *history, struct node *node)
     double lag_s = read_highest_lag(node);
     pthread_mutex_lock(&history->lock);
     history->points[history->next] = (struct history_point){
-        .wall = (long long)time(NULL),
+        .wall = (long long)time(nullptr),
         .rate = known ? (to->transactions - from.transactions) / (to->at - from.at) : -1,
         .median_ms = known ? quantile_ms(&from, to, 0.5) : -1,
         .p99_ms = known ? quantile_ms(&from, to, 0.99) : -1,

@@ -63,7 +63,7 @@ static bool hook_start(struct hook *hook, const struct seen_problem *p, const ch
     char *const *f = p->field;
     const char *const argv[] = {hook->program, event,         f[KIND],  f[SUBJECT],
                                 f[TEXT],       f[SEVERITY],   f[SINCE], f[ACTION],
-                                f[COMMAND],    hook->cluster, NULL};
+                                f[COMMAND],    hook->cluster, nullptr};
     posix_spawnattr_t attributes;
     struct hook_run *run = hook->running;
     while (run < hook->running + HOOK_RUNNING_MAX && run->pid) {
@@ -76,7 +76,7 @@ static bool hook_start(struct hook *hook, const struct seen_problem *p, const ch
     /* a process group of its own, which can be killed as a whole */
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP);
-    int rv = posix_spawn(&run->pid, hook->program, NULL, &attributes, (char **)(uintptr_t)argv,
+    int rv = posix_spawn(&run->pid, hook->program, nullptr, &attributes, (char **)(uintptr_t)argv,
                          environ);
     posix_spawnattr_destroy(&attributes);
     run->since = clock_seconds();

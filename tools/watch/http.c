@@ -86,7 +86,7 @@ static bool answer_is_old(const struct answer *a, double valid_s)
 /* NULL: `url` does not begin with `prefix`. */
 static const char *url_after(const char *url, const char *prefix)
 {
-    return strncmp(url, prefix, strlen(prefix)) ? NULL : url + strlen(prefix);
+    return strncmp(url, prefix, strlen(prefix)) ? nullptr : url + strlen(prefix);
 }
 
 /* A web site can point its own name at 127.0.0.1, and then read our answers in the browser of a
@@ -97,7 +97,7 @@ static bool names_foreign_host(struct MHD_Connection *c)
     struct env_addr addr;
     struct in6_addr binary;
     return host &&
-           (env_addr_parse(host, PORT_HTTP, &addr, NULL) ||
+           (env_addr_parse(host, PORT_HTTP, &addr, nullptr) ||
             (strcasecmp(addr.host, "localhost") != 0 && !inet_pton(AF_INET, addr.host, &binary) &&
              !inet_pton(AF_INET6, addr.host, &binary)));
 }
@@ -109,7 +109,7 @@ static void find_client(struct MHD_Connection *c, char client[CLIENT_SIZE])
     client[0] = 0;
     (void)getnameinfo(
         from, from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6),
-        client, CLIENT_SIZE, NULL, 0, NI_NUMERICHOST);
+        client, CLIENT_SIZE, nullptr, 0, NI_NUMERICHOST);
 }
 
 static bool admit(struct MHD_Connection *c, struct watch *watch, struct response *r)
@@ -160,7 +160,7 @@ static const struct path *find_path(const char *url)
             return &PATHS[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void answer_is_source(struct watch *watch, const char *name, struct response *r)
@@ -302,8 +302,8 @@ static void answer_machine_path(struct machine_path *path, struct response *r)
 static void answer_machine(struct MHD_Connection *c, const char *url, struct response *r)
 {
     const char *cluster = url_after(url, "/cluster/");
-    struct machine_path *path = NULL;
-    LOCAL_STR(only) = strcmp(url, "/") ? NULL : machine_only_cluster();
+    struct machine_path *path = nullptr;
+    LOCAL_STR(only) = strcmp(url, "/") ? nullptr : machine_only_cluster();
     for (size_t i = 0; i < MACHINE_PATHS; i++) {
         path = strcmp(url, machine_paths[i].name) ? path : &machine_paths[i];
     }
@@ -313,7 +313,7 @@ static void answer_machine(struct MHD_Connection *c, const char *url, struct res
         respond(r, HTTP_OK, "ok: holdfast-watch answers\n");
     } else if (url_after(url, "/source/")) { /* 404 would read as "this is not the source" */
         respond(r, HTTP_UNAVAILABLE, "unknown: ask for /cluster/CLUSTER/source/NAME\n");
-    } else if (!admit(c, NULL, r)) {
+    } else if (!admit(c, nullptr, r)) {
         return;
     } else if (path) {
         answer_machine_path(path, r);
@@ -427,7 +427,7 @@ __attribute__((format(printf, 2, 0))) static void log_library_error(void *arg, c
 bool http_is_public(const char *address)
 {
     struct env_addr addr;
-    return !env_addr_parse(address, PORT_HTTP, &addr, NULL) && !env_host_is_loopback(addr.host);
+    return !env_addr_parse(address, PORT_HTTP, &addr, nullptr) && !env_host_is_loopback(addr.host);
 }
 
 int http_listen(const char *address, const char *cert, const char *key, struct watch *only)
@@ -435,7 +435,7 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
     struct env_addr addr;
     struct errmsg em;
     char port[8];
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found = NULL;
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found = nullptr;
     if (env_addr_parse(address, PORT_HTTP, &addr, &em)) {
         return report_error(ERROR_cannot_listen, "cannot listen at %s: %s", address, em.text);
     }
@@ -446,9 +446,9 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
                             gai_strerror(rv));
     }
     server.only = only;
-    server.needs_login = cert != NULL;
+    server.needs_login = cert != nullptr;
     for (size_t i = 0; i < MACHINE_PATHS; i++) {
-        pthread_mutex_init(&machine_paths[i].lock, NULL);
+        pthread_mutex_init(&machine_paths[i].lock, nullptr);
         buf_init(&machine_paths[i].answer.text, TEXT_MAX);
     }
     server.connections_max = CONNECTIONS * (only ? 1 : MACHINE_FACTOR);
@@ -458,13 +458,13 @@ int http_listen(const char *address, const char *cert, const char *key, struct w
                      (cert ? MHD_USE_TLS : 0);
     struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)(uintptr_t)cert},
                                    {MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)(uintptr_t)key},
-                                   {MHD_OPTION_END, 0, NULL}};
+                                   {MHD_OPTION_END, 0, nullptr}};
     struct MHD_Daemon *daemon = MHD_start_daemon(
-        flags, addr.port, NULL, NULL, handle_request, NULL, MHD_OPTION_EXTERNAL_LOGGER,
-        log_library_error, NULL, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
-        server.connections_max + CONNECTIONS_CLOSING, MHD_OPTION_NOTIFY_CONNECTION, note_connection,
-        NULL, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_ARRAY, cert ? tls : tls + 2,
-        MHD_OPTION_END);
+        flags, addr.port, nullptr, nullptr, handle_request, nullptr, MHD_OPTION_EXTERNAL_LOGGER,
+        log_library_error, nullptr, MHD_OPTION_SOCK_ADDR, found->ai_addr,
+        MHD_OPTION_CONNECTION_LIMIT, server.connections_max + CONNECTIONS_CLOSING,
+        MHD_OPTION_NOTIFY_CONNECTION, note_connection, nullptr, MHD_OPTION_CONNECTION_TIMEOUT,
+        IDLE_S, MHD_OPTION_ARRAY, cert ? tls : tls + 2, MHD_OPTION_END);
     freeaddrinfo(found);
     return daemon ? OUTCOME_OK : report_error(ERROR_cannot_listen, "cannot listen at %s", address);
 }

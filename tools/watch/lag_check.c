@@ -31,7 +31,7 @@ static const struct topology_item *lag_check_find(const struct topology *t, cons
             return item;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int lag_check_judge(const struct topology_item *item, uint64_t allowed, struct buf *text)
@@ -103,7 +103,7 @@ int lag_check_answer(struct watch *watch, const char *name, const char *lag, con
         buf_str(text, "the node does not answer\n");
         return HTTP_UNAVAILABLE;
     }
-    uint64_t allowed = lag ? strtoull(lag, NULL, 10) : DEFAULT_LAG_S;
+    uint64_t allowed = lag ? strtoull(lag, nullptr, 10) : DEFAULT_LAG_S;
     return name ? lag_check_judge(lag_check_find(&watch->topology, name), allowed, text)
                 : lag_check_judge_all(&watch->topology, allowed, ignore, text);
 }

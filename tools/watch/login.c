@@ -106,14 +106,14 @@ static enum admission node_admits(const struct watch *watch, const char *client,
                              .for_address = client,
                              .connect_ms = LIMIT_MS,
                              .answer_ms = LIMIT_MS};
-    struct conn *conn = NULL;
+    struct conn *conn = nullptr;
     struct errmsg em;
     bool refused = false;
     LOCAL_RESULT(r);
     int rv = strcmp(user, "root") != 0 ? conn_open(&opts, &conn, &refused, &em) : E_DENIED;
     rv = rv ? rv : conn_query(conn, "SHOW CLUSTER MEMBERS", &r, &em);
     rv = rv ? rv : conn_query(conn, "SELECT CURRENT_USER()", &r, &em);
-    const char *host = rv ? NULL : strrchr(rows_single(&r), '@');
+    const char *host = rv ? nullptr : strrchr(rows_single(&r), '@');
     conn_close(conn);
     return host && !strcmp(host, "@%")                        ? ADMISSION_YES
            : !rv || refused || rv == E_DENIED || rv == E_PEER ? ADMISSION_NO
@@ -128,7 +128,7 @@ static struct login *find_login(struct logins *logins, const char *header)
             return l;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A login that is remembered is checked again after REMEMBER_S. Only a refusal ends it; if the node

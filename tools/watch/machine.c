@@ -90,7 +90,7 @@ char *machine_only_cluster(void)
 {
     pthread_mutex_lock(&machine.lock);
     char *name = machine.first && !machine.first->next ? mem_str(machine.first->cluster.name)
-                                                       : NULL;
+                                                       : nullptr;
     pthread_mutex_unlock(&machine.lock);
     return name;
 }
@@ -130,7 +130,7 @@ static void add_if_new(const struct local_cluster *cluster, const struct watch_o
 void machine_look(const struct watch_options *options)
 {
     LOCAL_CLUSTERS(list);
-    if (local_clusters_read(&list, machine.dir, NULL)) {
+    if (local_clusters_read(&list, machine.dir, nullptr)) {
         return;
     }
     forget_removed(&list);

@@ -54,21 +54,21 @@ static int usage(FILE *to, int status)
 
 static void read_command_line(int argc, char **argv)
 {
-    static const struct option known[] = {{"all", no_argument, NULL, 'A'},
-                                          {"dir", required_argument, NULL, 'd'},
-                                          {"socket", required_argument, NULL, 's'},
-                                          {"listen", required_argument, NULL, 'l'},
-                                          {"cert", required_argument, NULL, 'c'},
-                                          {"key", required_argument, NULL, 'k'},
-                                          {"alarm-command", required_argument, NULL, 'a'},
-                                          {"alarm-state", required_argument, NULL, 't'},
-                                          {"child", required_argument, NULL, 'p'},
-                                          {"version", no_argument, NULL, 'V'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option known[] = {{"all", no_argument, nullptr, 'A'},
+                                          {"dir", required_argument, nullptr, 'd'},
+                                          {"socket", required_argument, nullptr, 's'},
+                                          {"listen", required_argument, nullptr, 'l'},
+                                          {"cert", required_argument, nullptr, 'c'},
+                                          {"key", required_argument, nullptr, 'k'},
+                                          {"alarm-command", required_argument, nullptr, 'a'},
+                                          {"alarm-state", required_argument, nullptr, 't'},
+                                          {"child", required_argument, nullptr, 'p'},
+                                          {"version", no_argument, nullptr, 'V'},
+                                          {"help", no_argument, nullptr, 'h'},
+                                          {nullptr, 0, nullptr, 0}};
     struct watch_options *o = &options;
     bool has_socket = false;
-    for (int option; (option = getopt_long(argc, argv, "V", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "V", known, nullptr)) != -1;) {
         has_socket = has_socket || option == 's';
         switch (option) {
         case 'A': o->all = true; break;
@@ -79,7 +79,7 @@ static void read_command_line(int argc, char **argv)
         case 'k': o->key = optarg; break;
         case 'a': o->alarm_command = optarg; break;
         case 't': o->alarm_state = optarg; break;
-        case 'p': end_with_parent((pid_t)strtol(optarg, NULL, 10), SIGTERM); break;
+        case 'p': end_with_parent((pid_t)strtol(optarg, nullptr, 10), SIGTERM); break;
         case 'V': printf("holdfast-watch %s\n", HOLDFAST_VERSION); exit(OUTCOME_OK);
         case 'h': exit(usage(stdout, OUTCOME_OK));
         default: exit(usage(stderr, OUTCOME_USAGE));
@@ -108,10 +108,10 @@ static void take_signal(int signum)
 static void prepare_process(void)
 {
     const struct sigaction action = {.sa_handler = take_signal}, ignore = {.sa_handler = SIG_IGN};
-    sigaction(SIGTERM, &action, NULL);
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGUSR1, &action, NULL);
-    sigaction(SIGPIPE, &ignore, NULL);
+    sigaction(SIGTERM, &action, nullptr);
+    sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGUSR1, &action, nullptr);
+    sigaction(SIGPIPE, &ignore, nullptr);
     descriptors_raise_limit();
 #ifdef __GLIBC__
     mallopt(M_ARENA_MAX, 2); /* each arena keeps the memory that its threads once needed */
@@ -138,7 +138,7 @@ int main(int argc, char **argv)
         only = watch_new(&cluster, o->alarm_command, o->alarm_state);
     }
     if (o->listen &&
-        http_listen(o->listen, o->cert ? buf_cstr(&cert) : NULL, buf_cstr(&key), only)) {
+        http_listen(o->listen, o->cert ? buf_cstr(&cert) : nullptr, buf_cstr(&key), only)) {
         _exit(OUTCOME_FAILED);
     }
     for (;;) {

@@ -46,7 +46,7 @@ static void read_oldest_file(struct node *node, char *text, size_t size)
 static void metrics_ask(const struct local_cluster *cluster, struct node *node, void *answer)
 {
     struct node_metrics *m = answer;
-    *m = (struct node_metrics){.cluster = cluster ? cluster->name : NULL, .rows = rows_new()};
+    *m = (struct node_metrics){.cluster = cluster ? cluster->name : nullptr, .rows = rows_new()};
     if (!node_try(node, "SHOW METRICS", &m->rows)) {
         read_oldest_file(node, m->oldest_file, sizeof m->oldest_file);
     }
@@ -85,7 +85,7 @@ static void put_sample(struct buf *text, const char *sample, const char *cluster
 
 static void add_samples(struct families *families, const struct node_metrics *m)
 {
-    struct family *family = NULL;
+    struct family *family = nullptr;
     for (size_t row = 0; row < m->rows.nrows; row++) {
         const char *value = rows_text(&m->rows, row, METRIC_Value);
         /* The node leaves only one value empty: the time when the oldest binlog file was begun. */
@@ -120,7 +120,7 @@ static void put_families(struct node_metrics *nodes, size_t n, struct buf *text)
 int metrics_of_node(struct watch *watch, struct buf *text)
 {
     struct node_metrics m;
-    metrics_ask(NULL, &watch->node, &m);
+    metrics_ask(nullptr, &watch->node, &m);
     put_families(&m, 1, text);
     return text->len ? HTTP_OK : HTTP_UNAVAILABLE;
 }
@@ -143,7 +143,7 @@ void metrics_put_open(const char *metrics, struct buf *text)
 {
     enum { NAME_AT = sizeof "# HELP " - 1, TOTAL = sizeof "_total" - 1 };
     for (const char *line = metrics, *end; (end = strchr(line, '\n')); line = end + 1) {
-        const char *name_end = line[0] == '#' ? strchr(line + NAME_AT, ' ') : NULL;
+        const char *name_end = line[0] == '#' ? strchr(line + NAME_AT, ' ') : nullptr;
         if (name_end && !memcmp(name_end - TOTAL, "_total", TOTAL)) {
             buf_bytes(text, line, (size_t)(name_end - TOTAL - line));
             line = name_end;

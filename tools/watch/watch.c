@@ -53,14 +53,14 @@ static void *watch_run(void *arg)
             sampled = clock_seconds();
             history_take_sample(&watch->history, &node);
         }
-        if (answered != (node.conn != NULL)) {
+        if (answered != (node.conn != nullptr)) {
             answered = !answered;
             log_change(watch, &node);
         }
     }
     node_close(&node);
     watch_release(watch);
-    return NULL;
+    return nullptr;
 }
 
 struct watch *watch_new(const struct local_cluster *cluster, const char *alarm_command,
@@ -71,17 +71,17 @@ struct watch *watch_new(const struct local_cluster *cluster, const char *alarm_c
     watch->cluster = *cluster;
     watch->users = 2; /* the caller and the thread */
     watch->hook = (struct hook){.program = alarm_command,
-                                .cluster = cluster->name[0] ? watch->cluster.name : NULL,
+                                .cluster = cluster->name[0] ? watch->cluster.name : nullptr,
                                 .state_file = mem_str(state_file)};
-    pthread_mutex_init(&watch->lock, NULL);
-    pthread_mutex_init(&watch->logins.lock, NULL);
-    pthread_mutex_init(&watch->history.lock, NULL);
+    pthread_mutex_init(&watch->lock, nullptr);
+    pthread_mutex_init(&watch->logins.lock, nullptr);
+    pthread_mutex_init(&watch->history.lock, nullptr);
     watch_init_node(watch, &watch->node);
     watch->answers = mem_array(PATHS_COUNT, sizeof *watch->answers);
     for (size_t i = 0; i < PATHS_COUNT; i++) {
         buf_init(&watch->answers[i].text, TEXT_MAX);
     }
-    int rv = pthread_create(&thread, NULL, watch_run, watch);
+    int rv = pthread_create(&thread, nullptr, watch_run, watch);
     if (rv) { /* alarms would be missed; the process is started again */
         _exit(report_error(ERROR_system_error, "cannot start a thread: %s", strerror(rv)));
     }

@@ -17,7 +17,7 @@ static void put_milliseconds(struct table *table, uint64_t us)
         table_printf(table, "%llu.%llu", (unsigned long long)(tenths / 10),
                      (unsigned long long)(tenths % 10));
     } else {
-        table_text(table, NULL);
+        table_text(table, nullptr);
     }
 }
 
@@ -35,7 +35,7 @@ static void put_member(struct table *table, const struct control *control,
                                 : m->up                    ? MEMBER_IS_FOLLOWER
                                                            : MEMBER_IS_UNREACHABLE;
     TABLE_ROW(table, m->id, m->address, roles[m->role], MEMBER_STATUS_NAMES[status]);
-    table_text(table, m->reported ? m->version : NULL);
+    table_text(table, m->reported ? m->version : nullptr);
     table_number_if(table, m->reported, m->applied);
     table_text(table, m->self ? "yes" : "no");
     table_number_if(table, m->reported && leader_applied,
@@ -44,7 +44,7 @@ static void put_member(struct table *table, const struct control *control,
         table_printf(table, "%llu.%03llu", (unsigned long long)(m->age / ENV_S),
                      (unsigned long long)(m->age % ENV_S / ENV_MS));
     } else {
-        table_text(table, NULL);
+        table_text(table, nullptr);
     }
     put_milliseconds(table, m->up ? cluster_disk_us(&m->speed) : 0);
     put_milliseconds(table, m->up ? m->speed.commit_us : 0);
@@ -57,15 +57,15 @@ static void put_member(struct table *table, const struct control *control,
         table_text(table, m->wait[0] ? m->wait : m->up ? "" : m->trouble);
     }
     table_text(table, goals[m->goal]);
-    table_text(table, m->site[0] ? m->site : NULL);
+    table_text(table, m->site[0] ? m->site : nullptr);
     const char *client_address = nodes_address(control, m);
-    table_text(table, client_address[0] ? client_address : NULL);
+    table_text(table, client_address[0] ? client_address : nullptr);
     bool fetches = m->up && m->to_fetch;
     table_number_if(table, fetches, m->to_fetch - m->fetched);
     table_number_if(
         table, fetches && m->fetch_seconds_left && m->fetch_seconds_left != CLUSTER_FETCH_NEVER,
         m->fetch_seconds_left);
-    table_text(table, m->up ? SATURATION_NAMES[m->speed.saturation] : NULL);
+    table_text(table, m->up ? SATURATION_NAMES[m->speed.saturation] : nullptr);
 }
 
 void sql_show_members(struct sql_call *call)
@@ -146,7 +146,7 @@ static void leader_transfer_failed(struct sql_call *call, uint64_t to)
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     struct cluster *cluster = call->control->cluster;
     unsigned long long from = call->request->move.from, lacks = 0, stored = 0;
-    const struct cluster_member_info *target = NULL;
+    const struct cluster_member_info *target = nullptr;
     size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX);
     for (size_t i = 0; i < n; i++) {
         target = infos[i].id == to ? &infos[i] : target;
@@ -309,7 +309,7 @@ static void reply_plan_steps(struct sql_call *call, const struct entry_member *p
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(call->control->cluster, infos, CLUSTER_MEMBERS_MAX);
-    const struct cluster_member_info *now = NULL;
+    const struct cluster_member_info *now = nullptr;
     for (size_t i = 0; i < n; i++) {
         now = infos[i].id == plan->id && infos[i].role != CLUSTER_INVITED ? &infos[i] : now;
     }

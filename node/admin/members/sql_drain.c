@@ -45,7 +45,7 @@ static const char *member_trouble(const struct cluster_member_info *m, uint64_t 
            : m->log_health != LOG_INTACT        ? "is repairing its Raft log"
            : m->to_fetch                        ? "is fetching missing files"
            : m->goal && m->goal != MEMBER_VOTER ? "is being removed or demoted"
-                                                : NULL;
+                                                : nullptr;
 }
 
 /* A voter that has lost the source cannot lead, unless all have: then the source is down. */
@@ -64,10 +64,10 @@ static bool has_lost_source(const struct cluster_member_info *m,
 static const char *member_lead_trouble(const struct cluster_member_info *m,
                                        const struct cluster_member_info *infos, size_t n)
 {
-    return m->self                        ? NULL
+    return m->self                        ? nullptr
            : !m->does_without_us          ? "reaches too few other voters"
            : has_lost_source(m, infos, n) ? "cannot reach the source"
-                                          : NULL;
+                                          : nullptr;
 }
 
 /* `round`: the poll that each member must have answered; 0: none. */

@@ -24,7 +24,7 @@ int PKCS5_PBKDF2_HMAC(const char *secret, int n_secret, const unsigned char *sal
     snprintf(arguments, sizeof arguments, "%d %d %d %d %.*s %.*s", digest == EVP_sha256(), rounds,
              n_key, n_salt, n_salt, (const char *)salt, n_secret, secret);
     if (known && strcmp(arguments, known) == 0) {
-        return OPENSSL_hexstr2buf_ex(key, (size_t)n_key, NULL, getenv("KNOWN_KEY"), '\0');
+        return OPENSSL_hexstr2buf_ex(key, (size_t)n_key, nullptr, getenv("KNOWN_KEY"), '\0');
     }
     typeof(PKCS5_PBKDF2_HMAC) *derive = dlsym(RTLD_NEXT, "PKCS5_PBKDF2_HMAC");
     return derive(secret, n_secret, salt, n_salt, rounds, digest, n_key, key);

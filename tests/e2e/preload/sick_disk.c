@@ -28,7 +28,7 @@ __attribute__((constructor)) static void map_control_file(void)
 {
     const char *path = getenv("SICK_DISK");
     int fd = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
-    void *map = mmap(NULL, 2 * sizeof *delay_ms, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    void *map = mmap(nullptr, 2 * sizeof *delay_ms, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (map == MAP_FAILED) {
         abort();
     }

@@ -15,7 +15,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     if (!rv && clock == CLOCK_REALTIME && !strcmp(program_invocation_short_name, "holdfast")) {
         /* Test servers may load this library with an older glibc than it was built with. strtod()
          * allows that, whereas strtol() has had a new symbol since glibc 2.38. */
-        now->tv_sec += (time_t)strtod(getenv("WRONG_CLOCK"), NULL);
+        now->tv_sec += (time_t)strtod(getenv("WRONG_CLOCK"), nullptr);
     }
     return rv;
 }

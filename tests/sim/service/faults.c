@@ -247,7 +247,7 @@ static void faults_apply(void *unused)
 void faults_see_start_or_end(struct mysqld *m)
 {
     (void)m;
-    sim_after(service.sim, 0, faults_apply, NULL);
+    sim_after(service.sim, 0, faults_apply, nullptr);
 }
 
 bool faults_are_active(enum fault_kind kind, int victim)
@@ -275,7 +275,7 @@ bool faults_harm_server(int i)
 static void mark_suspect(int server, bool is_suspect)
 {
     static char sql[2][64];
-    static const char *const statements[2][2] = {{sql[0], NULL}, {sql[1], NULL}};
+    static const char *const statements[2][2] = {{sql[0], nullptr}, {sql[1], nullptr}};
     snprintf(sql[is_suspect], sizeof *sql, "ALTER SERVER %d SET filtered = %d", server + 1,
              is_suspect);
     service_operate(statements[is_suspect]);
@@ -297,12 +297,12 @@ static void cut_both_ways(void *arg)
     struct service_fault *f = arg;
     f->is_two_way = true;
     service.disturbed_at = f->is_active ? sim_now(service.sim) : service.disturbed_at;
-    faults_apply(NULL);
+    faults_apply(nullptr);
 }
 
 static void fault_strike(struct service_fault *f)
 {
-    static const char *const drill[] = {"START DRILL", NULL};
+    static const char *const drill[] = {"START DRILL", nullptr};
     struct service_server *s = &service.servers[f->victim];
     switch (f->kind) {
     case FAULT_CANDIDATE_RESTARTS:
@@ -338,7 +338,7 @@ static void fault_note(struct service_fault *f, bool begins)
     service.disturbed_at = f->gives_no_time ? service.disturbed_at : sim_now(service.sim);
     sim_note(service.sim, "%s %s (%d)", KINDS[f->kind].name, begins ? "begins" : "ends",
              f->victim + 1);
-    faults_apply(NULL);
+    faults_apply(nullptr);
 }
 
 static void fault_end(void *arg)
@@ -426,7 +426,7 @@ void faults_see_statement(struct mysqld *m, const struct thread *t)
 void faults_see_packet(struct job *job, int server)
 {
     const struct state *state = service_state();
-    const struct source_change *change = state ? source_change_unfinished(state) : NULL;
+    const struct source_change *change = state ? source_change_unfinished(state) : nullptr;
     for (EACH_FAULT(f)) {
         bool counts = job->is_source_job && service.disturbed_at &&
                       (!f->in_change || (change && change->step >= f->step));
@@ -435,7 +435,7 @@ void faults_see_packet(struct job *job, int server)
             fault_begin(f);
         } else if (counts && f->packet && !--f->packet) {
             f->victim = change ? (int)change->to_id - 1 : server;
-            f->job = f->kind == FAULT_JOB_FREEZES ? job : NULL;
+            f->job = f->kind == FAULT_JOB_FREEZES ? job : nullptr;
             if (f->job) {
                 fault_begin(f);
             } else {

@@ -121,7 +121,7 @@ static void guard_serve_node(void *arg)
     inet_ntop(AF_INET, &ip, opts.addr.host, sizeof opts.addr.host);
     for (unsigned pause_ms = RETRY_FIRST_MS;;
          pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS) {
-        struct conn *conn = NULL;
+        struct conn *conn = nullptr;
         struct feed_message m;
         struct errmsg em;
         bool refused;
@@ -155,13 +155,13 @@ static void guard_started(struct sim_process *process, struct env *env, void *ar
 {
     struct service_server *s = arg;
     struct guard *g = &guards[s - service.servers];
-    *g = (struct guard){.server = s, .page = s->mysqld->has_library ? &s->mysqld->page : NULL};
+    *g = (struct guard){.server = s, .page = s->mysqld->has_library ? &s->mysqld->page : nullptr};
     sim_process_set(process, program_start(env, "guard", guard_run, g));
 }
 
 void guard_tend(struct service_server *s)
 {
-    static const struct sim_program program = {guard_started, service_stop_program, NULL};
+    static const struct sim_program program = {guard_started, service_stop_program, nullptr};
     if (!service.has_feeds || !s->mysqld->env || s->guard_stays_down ||
         !sim_host_process(s->gate)) {
         sim_crash(s->guard, SIM_KILL);

@@ -40,7 +40,7 @@ static const char *const FOLLOW[] = {
     "SOURCE_PASSWORD='" SOURCE_SIM_PASSWORD
     "', SOURCE_SSL_MODE='disabled', SOURCE_ACKNOWLEDGE='on'",
     "START REPLICA",
-    NULL};
+    nullptr};
 static const char *const MANAGE[] = {
     "ALTER FAILOVER ACCOUNT 'holdfast_failover' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
     SERVER("1"),
@@ -48,8 +48,8 @@ static const char *const MANAGE[] = {
     SERVER("3"),
     "SET GLOBAL holdfast_mode = managed",
     "SET GLOBAL holdfast_failover = auto",
-    NULL};
-static const char *const PREFER[] = {"ALTER SERVER 2 SET priority = 100", NULL};
+    nullptr};
+static const char *const PREFER[] = {"ALTER SERVER 2 SET priority = 100", nullptr};
 
 static struct {
     uint64_t seed, count;
@@ -82,7 +82,7 @@ static bool has_leader(void *arg)
 
 static void operate(const char *const *statements)
 {
-    CHECK(sim_run_until(service.sim, has_leader, NULL, 30 * ENV_S));
+    CHECK(sim_run_until(service.sim, has_leader, nullptr, 30 * ENV_S));
     service_operate(statements);
     while (sim_host_process(service.operator_host)) {
         sim_step(service.sim);
@@ -166,7 +166,7 @@ static void run_story(const struct story *story)
 {
     story_name = story->name;
     if (story->setting) {
-        operate((const char *const[]){story->setting, NULL});
+        operate((const char *const[]){story->setting, nullptr});
     }
     for (size_t i = 0; i < FAULTS_MAX && story->faults[i].kind; i++) {
         faults_add(story->faults[i]);
@@ -262,14 +262,14 @@ static void list_stories_and_exit(void)
 static void read_options(int argc, char **argv)
 {
     static const struct option known[] = {
-        {"seed", required_argument, NULL, 's'},   {"count", required_argument, NULL, 'c'},
-        {"verbose", no_argument, NULL, 'v'},      {"record", no_argument, NULL, 'r'},
-        {"story", required_argument, NULL, 't'},  {"stories", no_argument, NULL, 'l'},
-        {"mutate", required_argument, NULL, 'm'}, {NULL, 0, NULL, 0}};
-    for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
+        {"seed", required_argument, nullptr, 's'},   {"count", required_argument, nullptr, 'c'},
+        {"verbose", no_argument, nullptr, 'v'},      {"record", no_argument, nullptr, 'r'},
+        {"story", required_argument, nullptr, 't'},  {"stories", no_argument, nullptr, 'l'},
+        {"mutate", required_argument, nullptr, 'm'}, {nullptr, 0, nullptr, 0}};
+    for (int option; (option = getopt_long(argc, argv, "", known, nullptr)) != -1;) {
         switch (option) {
-        case 's': options.seed = strtoull(optarg, NULL, 10); break;
-        case 'c': options.count = strtoull(optarg, NULL, 10); break;
+        case 's': options.seed = strtoull(optarg, nullptr, 10); break;
+        case 'c': options.count = strtoull(optarg, nullptr, 10); break;
         case 't': options.story = find_story(optarg); break;
         case 'l': list_stories_and_exit(); break;
         case 'v': options.is_verbose = true; break;
@@ -311,9 +311,9 @@ static bool run_group(void)
     uint64_t group = seed / SEEDS_OF_SETUP;
     bool has_passed = true;
     service_make(group);
-    sim_on_failure(service.sim, report_failure_and_exit, NULL);
-    sim_verbose(service.sim, options.is_verbose ? stdout : NULL);
-    sim_catch_abort(options.count == 1 ? service.sim : NULL);
+    sim_on_failure(service.sim, report_failure_and_exit, nullptr);
+    sim_verbose(service.sim, options.is_verbose ? stdout : nullptr);
+    sim_catch_abort(options.count == 1 ? service.sim : nullptr);
     set_up();
     fflush(stdout);
     for (; seed / SEEDS_OF_SETUP == group && seed < options.seed + options.count; seed++) {

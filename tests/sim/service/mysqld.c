@@ -45,7 +45,7 @@ struct variable *mysqld_variable(struct mysqld *m, const char *name)
     while (v->name && strcasecmp(v->name, name) != 0) {
         v++;
     }
-    return v->name ? v : NULL;
+    return v->name ? v : nullptr;
 }
 
 bool mysqld_is_on(struct mysqld *m, const char *name)
@@ -145,9 +145,9 @@ bool mysqld_commit(struct mysqld *m, struct thread *t)
     if (t->wait < WAITS_FOR_ACK) {
         size_t bytes = commit_choose_size(m, t);
         t->is_complete = gtid_set_subset(m->returned, m->history->executed);
-        m->history->savepoint = t->savepoint[0] ? t->savepoint : NULL;
+        m->history->savepoint = t->savepoint[0] ? t->savepoint : nullptr;
         t->txn = history_txn(m->history, HISTORY_ROWS, bytes, env_wall(m->env), true);
-        m->history->savepoint = NULL;
+        m->history->savepoint = nullptr;
         m->page.written = txn_position(m, t->txn);
         m->grown_at = sim_now(m->source->sim);
         t->wait = WAITS_FOR_ACK;
@@ -198,7 +198,7 @@ static void send_rows(struct session *s, char *text)
     for (char *line; (line = strsep(&text, "\n"));) {
         rowset_row(&rows);
         for (char *cell; (cell = strsep(&line, "\t"));) {
-            rowset_str(&rows, strcmp(cell, "\\N") ? cell : NULL);
+            rowset_str(&rows, strcmp(cell, "\\N") ? cell : nullptr);
         }
     }
     rowset_end(&rows);
@@ -212,7 +212,7 @@ static void send_answer(struct session *s, const char *answer)
         put_ok(s->wire, s->caps);
     } else if (text[0] == '!') {
         unsigned code = (unsigned)strtoul(text + 1, &message, 10);
-        put_err_text(s->wire, code, NULL, message + 1);
+        put_err_text(s->wire, code, nullptr, message + 1);
     } else if (strcmp(text, ANSWER_IS_SENT) != 0) {
         send_rows(s, text);
     }
@@ -234,7 +234,7 @@ static void thread_run(struct mysqld *m, struct thread *t)
         send_answer(t->session, buf_cstr(&answer));
     }
     mem_free(t->sql);
-    t->sql = NULL;
+    t->sql = nullptr;
     t->wait = WAITS_NOT;
     t->is_interrupted = false;
     t->since = env_now(m->env);
@@ -328,7 +328,7 @@ static void mysqld_session_ended(void *arg, struct session *s)
     struct mysqld *m = arg;
     for (struct thread *t = m->threads; t; t = t->next) {
         if (t->session == s) {
-            t->session = NULL;
+            t->session = nullptr;
             mysqld_wake(m);
         }
     }
@@ -351,7 +351,7 @@ static void mysqld_started(void *arg, struct env *env)
     m->env = env;
     m->started_wall = env_wall(env);
     m->acknowledged = m->unacknowledged = 0;
-    m->application = thread_new(m, NULL, 1, "application");
+    m->application = thread_new(m, nullptr, 1, "application");
     env_timer_open(env, &m->tick, mysqld_ticked);
     env_timer_open(env, &m->soon, mysqld_woken);
     env_timer_start(&m->tick, 0);
@@ -374,7 +374,7 @@ static void mysqld_stopping(void *arg)
         mem_free(t->sql);
         mem_free(t);
     }
-    m->env = NULL;
+    m->env = nullptr;
     m->on_start_or_end(m);
 }
 

@@ -49,10 +49,10 @@ static void receiver_readable(void *owner, const uint8_t *data, size_t n)
     struct channel *c = &m->channel;
     struct stream_packet event;
     struct packet p;
-    CHECK(!wire_feed(c->link.wire, data, n, NULL));
+    CHECK(!wire_feed(c->link.wire, data, n, nullptr));
     env_timer_start(&c->retry, SILENCE_S * ENV_S);
-    while (wire_next(c->link.wire, &p, NULL) == 1) {
-        CHECK(!stream_parse(&p, false, &event, NULL));
+    while (wire_next(c->link.wire, &p, nullptr) == 1) {
+        CHECK(!stream_parse(&p, false, &event, nullptr));
         if (event.kind != STREAM_EVENT) {
             env_log(m->env, ENV_WARN, "the dump has ended: %s", event.message);
             receiver_failed(m, 0, "the dump has ended");
@@ -88,7 +88,7 @@ static void receiver_request_dump(void *owner, int status, const struct result *
     CHECK(!gtid_set_union(has, c->retrieved));
     gtid_set_encode(has, &encoded);
     c->link = client_unwrap(c->login, &handler, m);
-    c->login = NULL;
+    c->login = nullptr;
     c->error[0] = 0;
     wire_seq_reset(c->link.wire);
     CHECK(!command_put_binlog_dump(c->link.wire,

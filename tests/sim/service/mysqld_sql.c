@@ -102,7 +102,7 @@ static bool sql_select_variables(struct call *c)
             sql_put_gtids(&row, executed);
         } else if (!strcasecmp(name, "gtid_owned")) {
             LOCAL_GTIDS(executed) = mysqld_executed(c->m);
-            LOCAL_GTIDS(owned) = gtid_lacking(c->m->history->executed, executed, NULL);
+            LOCAL_GTIDS(owned) = gtid_lacking(c->m->history->executed, executed, nullptr);
             sql_put_gtids(&row, owned);
         } else if (!v || (!alias && strchr(item + 1, ' '))) {
             sim_fail(sim_host_sim(c->m->host), "the model does not know: %s", c->sql);
@@ -123,7 +123,7 @@ static bool sql_show_variables(struct call *c)
     buf_str(c->out, "Variable_name\tValue");
     for (const struct variable *v = c->m->variables; v->name; v++) {
         if (only_count
-                ? strstr(v->name, "count") != NULL
+                ? strstr(v->name, "count") != nullptr
                 : !strncmp(v->name, "rpl_", 4) || (!only_semi_sync && strstr(c->sql, v->name))) {
             buf_printf(c->out, "\n%s\t%s", v->name, v->value);
         }
@@ -209,7 +209,7 @@ static struct thread *sql_lock_holder(const struct call *c, const char *name)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint32_t sql_holder_id(const struct call *c, const char *function)
@@ -242,7 +242,7 @@ static bool sql_get_locks(struct call *c)
     bool is_select = c->sql[0] == 'S', either = strstr(c->sql, " OR ");
     bool has_first = sql_try_lock(c, call);
     if (!has_first && !either) {
-        return sql_wait_for_lock(c, strtoull(strstr(call, "', ") + 3, NULL, 10),
+        return sql_wait_for_lock(c, strtoull(strstr(call, "', ") + 3, nullptr, 10),
                                  is_select ? "-\n0" : "");
     }
     while (has_first != either && (call = strstr(call + 1, "GET_LOCK("))) {
@@ -271,7 +271,7 @@ static bool sql_is_stale_lock(struct call *c)
 {
     return sql_answer(c, !sql_holder_id(c, "IS_FREE_LOCK('") &&
                                  sql_holder_id(c, "IS_USED_LOCK('") ==
-                                     strtoul(strrchr(c->sql, ' '), NULL, 10)
+                                     strtoul(strrchr(c->sql, ' '), nullptr, 10)
                              ? "-\n1"
                              : "-\n0");
 }
@@ -294,7 +294,7 @@ static bool sql_connection_id(struct call *c)
 /* A thread that waits for the disk or for an ACK does not notice a KILL. */
 static bool sql_kill(struct call *c)
 {
-    unsigned long id = strtoul(strrchr(c->sql, ' '), NULL, 10);
+    unsigned long id = strtoul(strrchr(c->sql, ' '), nullptr, 10);
     for (struct thread *t = c->m->threads; t; t = t->next) {
         if (t->id == id && t != c->t) {
             t->is_interrupted = t->sql;
@@ -500,7 +500,7 @@ static bool sql_change_source(struct call *c)
     sql_find(c->sql, "SOURCE_USER='", "'", to->user, sizeof to->user);
     sql_find(c->sql, "SOURCE_PASSWORD='", "'", to->password, sizeof to->password);
     if (sql_find(c->sql, "SOURCE_PORT=", ",", number, sizeof number)) {
-        to->port = (uint16_t)strtoul(number, NULL, 10);
+        to->port = (uint16_t)strtoul(number, nullptr, 10);
     }
     snprintf(to->ssl_mode, sizeof to->ssl_mode, "disabled");
     return true;

@@ -74,7 +74,7 @@ static void task_free_stack(struct task *t)
     if (t->stack) {
         munmap(t->stack, STACK_BYTES);
     }
-    t->stack = NULL;
+    t->stack = nullptr;
 }
 
 static void task_continue(struct task *t)
@@ -87,7 +87,7 @@ static void task_continue(struct task *t)
     }
     current = t;
     swapcontext(&simulator, &t->context);
-    current = NULL;
+    current = nullptr;
     if (t->has_ended && t == t->program->main) {
         program_kill(t->program);
     } else if (t->has_ended) {
@@ -113,7 +113,8 @@ static struct task *task_new(struct program *p, void (*work)(void *), void *arg)
 {
     struct task *t = MEM_NEW(struct task, .program = p, .next = p->tasks, .work = work, .arg = arg);
     p->tasks = t;
-    t->stack = mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    t->stack = mmap(nullptr, STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1,
+                    0);
     CHECK(t->stack != MAP_FAILED && !getcontext(&t->context));
     t->context.uc_stack = (stack_t){.ss_sp = t->stack, .ss_size = STACK_BYTES};
     t->context.uc_link = &simulator;
@@ -169,7 +170,7 @@ static void socket_free(size_t i)
     }
     buf_free(&sockets[i]->input);
     mem_free(sockets[i]);
-    sockets[i] = NULL;
+    sockets[i] = nullptr;
 }
 
 static void socket_wake(struct socket *s)
@@ -211,7 +212,7 @@ static bool socket_has_event(const struct socket *s, short events)
 
 WRAP(int, task_poll, int fd, short events, int ms)
 {
-    struct socket *s = fd < 0 ? NULL : socket_of(fd);
+    struct socket *s = fd < 0 ? nullptr : socket_of(fd);
     struct env *env = current->program->env;
     uint64_t end = env_now(env) + (uint64_t)ms * ENV_MS;
     /* Time passes even in a cancelled task, so that a loop without an exit shows as a delay. */
@@ -221,7 +222,7 @@ WRAP(int, task_poll, int fd, short events, int ms)
         }
         task_pause(current->is_cancelled ? 0 : end - env_now(env));
         if (s) {
-            s->waiter = NULL;
+            s->waiter = nullptr;
         }
         is_over = current->is_cancelled || env_now(env) >= end;
     }
@@ -231,7 +232,7 @@ WRAP(int, task_poll, int fd, short events, int ms)
 WRAP(char *, getenv, const char *name)
 {
     size_t n = strlen(name);
-    for (char **at = current ? current->program->variables : NULL; at && *at; at++) {
+    for (char **at = current ? current->program->variables : nullptr; at && *at; at++) {
         if (!strncmp(*at, name, n) && (*at)[n] == '=') {
             return *at + n + 1;
         }
@@ -259,9 +260,10 @@ WRAP(int, getaddrinfo, const char *host, const char *port, const struct addrinfo
         return ip ? EAI_AGAIN : EAI_NONAME;
     }
     struct host_address *a = mem_new(sizeof *a);
-    a->in = (struct sockaddr_in){.sin_family = AF_INET,
-                                 .sin_port = htons((uint16_t)strtoul(port ? port : "0", NULL, 10)),
-                                 .sin_addr.s_addr = htonl(ip)};
+    a->in =
+        (struct sockaddr_in){.sin_family = AF_INET,
+                             .sin_port = htons((uint16_t)strtoul(port ? port : "0", nullptr, 10)),
+                             .sin_addr.s_addr = htonl(ip)};
     a->info = (struct addrinfo){
         .ai_family = AF_INET, .ai_addr = (struct sockaddr *)&a->in, .ai_addrlen = sizeof a->in};
     *list = &a->info;

@@ -57,7 +57,7 @@ static void caller_use_network(struct caller *c, const char *user)
 
 static void caller_free(struct caller *c)
 {
-    (void)run_end(&c->run, NULL);
+    (void)run_end(&c->run, nullptr);
     node_close(&c->node);
     mem_free(c);
 }
@@ -96,7 +96,7 @@ static void job_watch(const struct job *job, struct run *r)
                 *w = (struct watcher){job, r->servers[i], task_start(watcher_run, w)};
             }
         }
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
 }
 
@@ -159,7 +159,7 @@ WRAP(bool, child_start, struct child *child, const char *const *argv, char **env
     job->is_check = !strncmp(job->words, "check", 5);
     job->is_source_job = !job->is_check && strncmp(job->words, "replica", 7) != 0;
     service.source_jobs += job->is_source_job;
-    job->program = program_start(child->loop, job->is_check ? NULL : job->words, job_run, job);
+    job->program = program_start(child->loop, job->is_check ? nullptr : job->words, job_run, job);
     program_watch(job->program, job_sends);
     for (; *environment; environment++) {
         program_add_variable(job->program, *environment);
@@ -237,14 +237,14 @@ static void node_stopping(struct sim_process *process, void *arg)
 
 void service_start_node(int i)
 {
-    static const struct sim_program program = {node_started, node_stopping, NULL};
-    service.nodes[i].control = NULL;
+    static const struct sim_program program = {node_started, node_stopping, nullptr};
+    service.nodes[i].control = nullptr;
     sim_start(service.nodes[i].host, &program, &service.nodes[i]);
 }
 
 struct control *service_control(int i)
 {
-    return sim_host_process(service.nodes[i].host) ? service.nodes[i].control : NULL;
+    return sim_host_process(service.nodes[i].host) ? service.nodes[i].control : nullptr;
 }
 
 int service_leader(void)
@@ -264,7 +264,7 @@ int service_leader(void)
 const struct state *service_state(void)
 {
     int leader = service_leader();
-    return leader == NOBODY ? NULL : cluster_state(service_control(leader)->cluster);
+    return leader == NOBODY ? nullptr : cluster_state(service_control(leader)->cluster);
 }
 
 /* ---- gates ---- */
@@ -274,7 +274,7 @@ static bool gate_rewind(struct run *r, struct mysqld *m)
     struct attempt attempt = run_attempt(r);
     const struct change *change = run_read_changes(r)
                                       ? changes_that_replaced(run_changes(r), m->history->server_id)
-                                      : NULL;
+                                      : nullptr;
     size_t file;
     if (change && change->doubt[0]) {
         sim_fail(service.sim, "%s needs an operator: %s", change->from, change->doubt);
@@ -282,7 +282,7 @@ static bool gate_rewind(struct run *r, struct mysqld *m)
     if (change && history_find(m->history, change->file, &file)) {
         history_cut(m->history, file, change->position);
     }
-    return !run_recover(r, attempt, NULL);
+    return !run_recover(r, attempt, nullptr);
 }
 
 static bool gate_try_start(struct asker *a, struct service_server *s)
@@ -319,7 +319,7 @@ static void gate_run(void *arg)
     struct service_server *s = arg;
     struct mysqld *m = s->mysqld;
     LOCAL_STR(user) = mem_printf("gate_%u", (unsigned)m->history->server_id);
-    struct caller *c = caller_new(NULL);
+    struct caller *c = caller_new(nullptr);
     caller_use_network(c, user);
     struct asker a = ask_begin(&c->run, m->history->server_id);
     for (struct standing state;; clock_sleep(500)) {
@@ -347,7 +347,7 @@ void service_stop_program(struct sim_process *process, void *arg)
 
 void service_start_gate(int i)
 {
-    static const struct sim_program program = {gate_started, service_stop_program, NULL};
+    static const struct sim_program program = {gate_started, service_stop_program, nullptr};
     sim_start(service.servers[i].gate, &program, &service.servers[i]);
     guard_tend(&service.servers[i]);
 }
@@ -356,7 +356,7 @@ void service_start_gate(int i)
 
 static void operator_run(void *arg)
 {
-    struct caller *c = caller_new(NULL);
+    struct caller *c = caller_new(nullptr);
     for (const char *const *sql = arg; *sql; sql++) {
         struct attempt attempt = run_attempt(&c->run);
         run_sql(&c->run, "%s", *sql);
@@ -373,7 +373,7 @@ static void operator_started(struct sim_process *process, struct env *env, void 
 
 void service_operate(const char *const *statements)
 {
-    static const struct sim_program program = {operator_started, service_stop_program, NULL};
+    static const struct sim_program program = {operator_started, service_stop_program, nullptr};
     if (service_leader() != NOBODY && !sim_host_process(service.operator_host)) {
         sim_host_beside(service.operator_host, service.nodes[service_leader()].host);
         sim_start(service.operator_host, &program, (void *)(uintptr_t)statements);
@@ -419,9 +419,9 @@ static void flood_started(struct sim_process *process, struct env *env, void *ar
 
 void service_start_flood(void)
 {
-    static const struct sim_program program = {flood_started, service_stop_program, NULL};
+    static const struct sim_program program = {flood_started, service_stop_program, nullptr};
     if (!sim_host_process(service.stranger)) {
-        sim_start(service.stranger, &program, NULL);
+        sim_start(service.stranger, &program, nullptr);
     }
 }
 
@@ -441,7 +441,7 @@ static void node_make(struct service_node *node, int i)
         i + 1, i + 1);
     node->host = host_new("node", i);
     config_defaults(&node->config);
-    CHECK(!config_parse("configuration", text, &node->config, NULL));
+    CHECK(!config_parse("configuration", text, &node->config, nullptr));
     node->config.tls_off = true; /* OpenSSL's random numbers do not depend on the seed */
     CHECK(!disk_mkdir(sim_host_disk(node->host), "/data", 0));
     CHECK(!disk_sync_dir(sim_host_disk(node->host), "/", 0));

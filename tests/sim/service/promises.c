@@ -284,7 +284,7 @@ static void judge_change(const struct source_change *change, struct env *env)
 
 static void look_for_causes(void *unused)
 {
-    const struct state *state = NULL;
+    const struct state *state = nullptr;
     sim_after(service.sim, LOOK_MS * ENV_MS, look_for_causes, unused);
     for (int node = 0; node < NODES; node++) {
         state = service_control(node) ? cluster_state(service_control(node)->cluster) : state;
@@ -312,7 +312,7 @@ void promises_begin(void)
         server(i)->on_commit = see_commit;
         server(i)->returned = returned;
     }
-    look_for_causes(NULL);
+    look_for_causes(nullptr);
 }
 
 /* ---- checks ---- */

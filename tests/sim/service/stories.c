@@ -94,5 +94,5 @@ const struct story STORIES[] = {
     {"queries_killed_before_proof", .faults = {{.kind = FAULT_SWITCHOVER}, {FAULT_QUERIES_KILLED, AT_STEP(FINAL), .duration = SECONDS(3)}}},
     {"late_check", {{FAULT_CANDIDATE_SUSPECT, .duration = SECONDS(8)},
                     {FAULT_CHECK_FREEZES, .delay = SECONDS(1), .duration = SECONDS(8)}}, .keeps_source = true},
-    {.name = NULL}};
+    {.name = nullptr}};
 /* clang-format on */

@@ -36,7 +36,7 @@ static bool has_ended(void *host)
 
 static void a_stop_abandons_the_reload_of_the_certificate(void)
 {
-    static const struct sim_program program = {start, reload_and_stop, NULL};
+    static const struct sim_program program = {start, reload_and_stop, nullptr};
     struct sim *sim = sim_new(unit_seed());
     struct sim_host *host = sim_host_new(sim, "node1");
     struct config config;

@@ -58,7 +58,7 @@ static void a_running_node_says_how_it_is(void)
     LOCAL_STR(program) = mem_printf("%s/holdfastd", getenv("HOLDFAST_BUILDDIR"));
     UNIT_REQUIRE(mkdir(dir, 0700) == 0);
     FILE *f = fopen(conf, "w");
-    UNIT_REQUIRE(f != NULL);
+    UNIT_REQUIRE(f != nullptr);
     fprintf(f,
             "[node]\nid = 1\ndata_dir = %s/data\n[mysql]\nsocket = %s/sock\n[raft]\n"
             "initial_cluster = 1@127.0.0.1:%u\n[log]\nlevel = error\n",
@@ -70,7 +70,7 @@ static void a_running_node_says_how_it_is(void)
         setenv("NOTIFY_SOCKET", path, 1);
         setenv("WATCHDOG_USEC", "30000000", 1);
         unsetenv("WATCHDOG_PID");
-        execl(program, program, "--config", conf, (char *)NULL);
+        execl(program, program, "--config", conf, (char *)nullptr);
         _exit(127);
     }
     UNIT_TRUE(hears(manager, "READY=1"));

@@ -58,14 +58,14 @@ static void check_lines(const char *file, const char *mark, const char *end, str
     LOCAL_BUF(wanted, PAGE_MAX);
     LOCAL_STR(path) = mem_printf("%s/docs/%s", getenv("HOLDFAST_SRCDIR"), file);
     FILE *f = fopen(path, "r");
-    UNIT_REQUIRE(f != NULL);
+    UNIT_REQUIRE(f != nullptr);
     for (int c; (c = getc(f)) != EOF;) {
         buf_u8(&page, (uint8_t)c);
     }
     fclose(f);
     const char *text = buf_cstr(&page), *begin = strstr(text, mark);
-    const char *rest = begin ? strstr(begin, end) : NULL;
-    UNIT_REQUIRE(rest != NULL);
+    const char *rest = begin ? strstr(begin, end) : nullptr;
+    UNIT_REQUIRE(rest != nullptr);
     buf_bytes(&wanted, text, (size_t)(begin - text) + strlen(mark));
     buf_str(&wanted, buf_cstr(lines));
     buf_str(&wanted, rest);
@@ -293,7 +293,7 @@ static void an_unknown_state_is_not_found(void)
              SOURCE_CHANGE_UNDONE);
     UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, "don"), -1);
     UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, ""), -1);
-    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, NULL), -1);
+    UNIT_INT(state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, nullptr), -1);
     UNIT_TRUE(replica_status_is_connected(REPLICA_STATUS_NAMES[REPLICA_IS_AHEAD]));
     UNIT_TRUE(replica_status_is_connected("unheard of") && !replica_status_is_connected("gone"));
 }

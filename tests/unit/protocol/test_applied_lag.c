@@ -10,7 +10,7 @@ static struct gtid_set *up_to(unsigned last)
     char text[64];
     struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL);
     snprintf(text, sizeof text, "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-%u", last);
-    UNIT_INT(gtid_set_parse(set, text, strlen(text), NULL), 0);
+    UNIT_INT(gtid_set_parse(set, text, strlen(text), nullptr), 0);
     return set;
 }
 
@@ -19,7 +19,7 @@ static struct lag_reading look(struct applied_lag *lag, double now, unsigned hel
     LOCAL_GTIDS(of_cluster) = up_to(held);
     LOCAL_GTIDS(of_replica) = up_to(has);
     applied_lag_note(lag, of_cluster, now);
-    return applied_lag_read(lag, of_replica, NULL, now);
+    return applied_lag_read(lag, of_replica, nullptr, now);
 }
 
 static void the_lag_is_the_age_of_the_oldest_missing_transaction(void)

@@ -234,13 +234,13 @@ static void tls_login(struct certs *c, enum tls_mode mode, bool with_ca, const c
 {
     struct errmsg em = {""};
     struct tls_files server_files = {.cert = buf_cstr(&c->cert), .key = buf_cstr(&c->key)};
-    struct tls_files client_files = {.ca = with_ca ? buf_cstr(&c->cert) : NULL};
+    struct tls_files client_files = {.ca = with_ca ? buf_cstr(&c->cert) : nullptr};
     struct client_auth_opts co = {
         .user = "repl", .password = "repl1234", .tls_mode = mode, .server_name = name};
     struct server_auth_opts so = server_opts(AUTH_SHA2);
     so.tls = tls_server_ctx(&server_files, &em);
-    co.tls = mode == TLS_DISABLED ? NULL : tls_client_ctx(mode, &client_files, &em);
-    UNIT_REQUIRE(so.tls != NULL);
+    co.tls = mode == TLS_DISABLED ? nullptr : tls_client_ctx(mode, &client_files, &em);
+    UNIT_REQUIRE(so.tls != nullptr);
     struct login l = {.piece = 100};
     login_open(&l, &co, &so);
     login_run(&l);
@@ -248,7 +248,7 @@ static void tls_login(struct certs *c, enum tls_mode mode, bool with_ca, const c
     UNIT_INT(l.server < 0, client < 0);
     UNIT_INT(server_auth_result(l.sa)->tls, tls);
     UNIT_INT(client_auth_result(l.ca)->tls, tls);
-    UNIT_INT(wire_tls(l.cw) != NULL, tls);
+    UNIT_INT(wire_tls(l.cw) != nullptr, tls);
     if (client > 0 && tls) {
         wire_put(l.cw, "\x0e", 1); /* a command after the login goes through TLS too */
         struct packet p;
@@ -265,11 +265,11 @@ static void tls_modes(void)
 {
     struct certs c;
     certs_make(&c);
-    tls_login(&c, TLS_DISABLED, false, NULL, 1, false);
-    tls_login(&c, TLS_PREFERRED, false, NULL, 1, true);
+    tls_login(&c, TLS_DISABLED, false, nullptr, 1, false);
+    tls_login(&c, TLS_PREFERRED, false, nullptr, 1, true);
     tls_login(&c, TLS_REQUIRED, false, "other.example", 1, true);
     tls_login(&c, TLS_VERIFY_CA, true, "other.example", 1, true);
-    tls_login(&c, TLS_VERIFY_CA, false, NULL, E_TLS, true);
+    tls_login(&c, TLS_VERIFY_CA, false, nullptr, E_TLS, true);
     tls_login(&c, TLS_VERIFY_IDENTITY, true, "db.example", 1, true);
     tls_login(&c, TLS_VERIFY_IDENTITY, true, "127.0.0.1", 1, true);
     tls_login(&c, TLS_VERIFY_IDENTITY, true, "::1", 1, true);
@@ -292,7 +292,7 @@ static void tls_required_but_not_offered(void)
     login_run(&l);
     UNIT_INT(l.client, E_TLS);
     UNIT_UINT(wire_output(l.cw)->len, 0); /* not even the user's name was sent */
-    UNIT_TRUE(strstr(l.cem.text, "does not offer") != NULL);
+    UNIT_TRUE(strstr(l.cem.text, "does not offer") != nullptr);
     login_close(&l);
     tls_ctx_free(ctx);
 }
@@ -370,7 +370,7 @@ static void full_end(struct full *f)
 static size_t decrypt(EVP_PKEY *key, const struct packet *p, uint8_t out[1024])
 {
     size_t n = 1024;
-    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(key, NULL);
+    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(key, nullptr);
     EVP_PKEY_decrypt_init(ctx);
     EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING);
     if (EVP_PKEY_decrypt(ctx, out, &n, p->data, p->len) != 1) {
@@ -619,14 +619,14 @@ static const struct response_case responses[] = {
      "85a2a89967100040ff00000000000000000000000000000000000000000000007265706c0020"
      "99db6877370cba462141bd9f2bf1ed935bb2ffd9bc403c9dab48bb0c72d6064b"
      "63616368696e675f736861325f70617373776f726400",
-     NULL, AUTH_SHA2, ""},
+     nullptr, AUTH_SHA2, ""},
     /* pymysql */
     {"74754a20315b6835281f6102681f1b6436784732", AUTH_SHA2,
      "05a23a00ffffff002d00000000000000000000000000000000000000000000007265706c0020"
      "d57878bf6b4e033aa18057418bd872b77e44b9e41d76230243a48f2e24313e46"
      "63616368696e675f736861325f70617373776f726400360c5f636c69656e745f6e616d650770796d7973716c"
      "045f7069640532393830330f5f636c69656e745f76657273696f6e05312e302e32",
-     NULL, AUTH_SHA2, "pymysql"},
+     nullptr, AUTH_SHA2, "pymysql"},
     /* mariadb-binlog; bit 0 of its capabilities is set here, but clear when it talks to MariaDB */
     {"252a414a31563b64655144415a223833385d4b40", AUTH_NATIVE,
      "85a2be00000010002d00000000000000000000000000000000000000000000007265706c0014"
@@ -634,7 +634,7 @@ static const struct response_case responses[] = {
      "054c696e75780c5f636c69656e745f6e616d650a6c69626d617269616462045f7069640533303239330f5f636c6965"
      "6e745f76657273696f6e06332e332e3230095f706c6174666f726d067838365f36340c70726f6772616d5f6e616d65"
      "0b6d7973716c62696e6c6f670c5f7365727665725f686f7374093132372e302e302e31",
-     NULL, AUTH_NATIVE, "mysqlbinlog"},
+     nullptr, AUTH_NATIVE, "mysqlbinlog"},
     /* a replica of MariaDB 10.11, after a greeting with caching_sha2_password: it names
      * mysql_native_password and sends no scramble */
     {"6a393a5e2f7444471639284d5e13295d1a22521e", AUTH_SHA2,

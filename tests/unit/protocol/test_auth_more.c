@@ -29,9 +29,9 @@ static bool openssl_verifies(const char *key, const uint8_t *nonce, const uint8_
 {
     uint8_t decoded[33]; /* the key and a zero for the padding */
     UNIT_INT(EVP_DecodeBlock(decoded, (const unsigned char *)key, 44), sizeof decoded);
-    EVP_PKEY *pkey = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, decoded, 32);
+    EVP_PKEY *pkey = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr, decoded, 32);
     EVP_MD_CTX *md = EVP_MD_CTX_new();
-    bool ok = pkey && md && EVP_DigestVerifyInit(md, NULL, NULL, NULL, pkey) == 1 &&
+    bool ok = pkey && md && EVP_DigestVerifyInit(md, nullptr, nullptr, nullptr, pkey) == 1 &&
               EVP_DigestVerify(md, signature, ED25519_SIZE, nonce, ED25519_NONCE) == 1;
     EVP_MD_CTX_free(md);
     EVP_PKEY_free(pkey);
@@ -60,11 +60,11 @@ static void ed25519_is_ed25519(void)
     uint8_t ours[ED25519_SIZE];
     uint8_t theirs[ED25519_SIZE];
     size_t n = sizeof(theirs);
-    EVP_PKEY *pkey = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, (const uint8_t *)seed,
+    EVP_PKEY *pkey = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nullptr, (const uint8_t *)seed,
                                                   32);
     EVP_MD_CTX *md = EVP_MD_CTX_new();
     UNIT_REQUIRE(pkey && md);
-    UNIT_INT(EVP_DigestSignInit(md, NULL, NULL, NULL, pkey), 1);
+    UNIT_INT(EVP_DigestSignInit(md, nullptr, nullptr, nullptr, pkey), 1);
     UNIT_INT(EVP_DigestSign(md, theirs, &n, nonce, ED25519_NONCE), 1);
     UNIT_INT(ed25519_sign(seed, 32, nonce, ours), 0);
     UNIT_MEM(ours, theirs, sizeof(ours));
@@ -185,7 +185,7 @@ struct login {
 static void move(struct wire *from, struct wire *to)
 {
     struct buf *out = wire_output(from);
-    wire_feed(to, out->data, out->len, NULL);
+    wire_feed(to, out->data, out->len, nullptr);
     buf_consume(out, out->len);
 }
 
@@ -206,13 +206,13 @@ static void login_run(struct login *l)
     l->asked = false;
     for (int round = 0; round < 20; round++) {
         move(sw, cw);
-        while (l->client == CLIENT_AUTH_MORE && wire_next(cw, &p, NULL) == 1) {
+        while (l->client == CLIENT_AUTH_MORE && wire_next(cw, &p, nullptr) == 1) {
             l->asked |= p.len == 2 && p.data[0] == 1 && p.data[1] == 4;
             l->client = client_auth_packet(ca, cw, &p, &l->why);
         }
         move(cw, sw);
-        while (l->server == SERVER_AUTH_MORE && wire_next(sw, &p, NULL) == 1) {
-            l->server = server_auth_packet(sa, sw, &p, NULL);
+        while (l->server == SERVER_AUTH_MORE && wire_next(sw, &p, nullptr) == 1) {
+            l->server = server_auth_packet(sa, sw, &p, nullptr);
         }
     }
     server_auth_free(sa);
@@ -237,8 +237,8 @@ static void make_keys(void)
     UNIT_INT(auth_rsa_make(&pem, &em), 0);
     rsa = auth_rsa_new(buf_cstr(&pem), &em);
     UNIT_REQUIRE(server_tls && client_tls && rsa);
-    UNIT_TRUE(auth_rsa_new("nonsense", &em) == NULL);
-    UNIT_TRUE(auth_rsa_new(buf_cstr(&key), &em) == NULL); /* a key, but not an RSA key */
+    UNIT_TRUE(auth_rsa_new("nonsense", &em) == nullptr);
+    UNIT_TRUE(auth_rsa_new(buf_cstr(&key), &em) == nullptr); /* a key, but not an RSA key */
     buf_free(&cert);
     buf_free(&key);
     buf_free(&pem);
@@ -384,7 +384,7 @@ static void no_rsa_no_password(void)
 {
     make_keys();
     struct login l = login_of("cold", "holdfast", OPEN);
-    l.so.rsa = NULL;
+    l.so.rsa = nullptr;
     login_run(&l);
     UNIT_INT(l.client, E_DENIED);
     l = login_of("cold", "holdfast", OPEN);
@@ -438,7 +438,7 @@ static int say(struct scripted *s, const void *data, size_t n)
     move(s->client, s->server);
     s->answer = (struct packet){};
     if (rc == CLIENT_AUTH_MORE) {
-        wire_next(s->server, &s->answer, NULL);
+        wire_next(s->server, &s->answer, nullptr);
     }
     return rc;
 }
@@ -465,7 +465,7 @@ static void script_begin(struct scripted *s, const char *password)
     /* The client begins with caching_sha2_password and waits for a switch. */
     buf_str_nul(&b, "sha256_password");
     UNIT_INT(say(s, b.data, b.len), CLIENT_AUTH_MORE);
-    UNIT_TRUE(memmem(s->answer.data, s->answer.len, "caching_sha2_password", 21) != NULL);
+    UNIT_TRUE(memmem(s->answer.data, s->answer.len, "caching_sha2_password", 21) != nullptr);
     buf_free(&b);
 }
 

@@ -27,7 +27,7 @@ static void buf_keeps_its_maximum(void)
     buf_u32(&b, 1); /* does not fit, so none of its bytes is written */
     UNIT_UINT(b.len, 8);
     UNIT_INT(b.err, E_TOOBIG);
-    buf_bytes(&b, NULL, SIZE_MAX);
+    buf_bytes(&b, nullptr, SIZE_MAX);
     UNIT_UINT(b.len, 8);
     buf_free(&b);
 }
@@ -86,7 +86,7 @@ static void cursor_errors_stick(void)
                           "ab",
                           3);
     size_t n;
-    UNIT_TRUE(cur_lenenc_bytes(&c, &n) == NULL);
+    UNIT_TRUE(cur_lenenc_bytes(&c, &n) == nullptr);
     UNIT_UINT(n, 0);
     UNIT_TRUE(!cur_ok(&c));
     UNIT_UINT(cur_u8(&c), 0);
@@ -95,9 +95,9 @@ static void cursor_errors_stick(void)
     (void)cur_lenenc(&c);
     UNIT_TRUE(!cur_ok(&c));
     c = cur_of("abc", 3);
-    UNIT_TRUE(cur_bytes(&c, UINT64_MAX) == NULL);
+    UNIT_TRUE(cur_bytes(&c, UINT64_MAX) == nullptr);
     UNIT_TRUE(!cur_ok(&c));
-    c = cur_of(NULL, 0);
+    c = cur_of(nullptr, 0);
     UNIT_TRUE(cur_done(&c));
     char text[4];
     c = cur_of("abcd", 4);
@@ -146,7 +146,7 @@ static void messages_grow_on_the_way_up(void)
         err_wrap(&em, E_IO, "0123456789");
     }
     UNIT_UINT(strlen(em.text), sizeof em.text - 1);
-    UNIT_INT(err_set(NULL, E_IO, "nobody reads this"), E_IO);
+    UNIT_INT(err_set(nullptr, E_IO, "nobody reads this"), E_IO);
     UNIT_STR(err_name(E_NOSPACE), "NOSPACE");
     UNIT_STR(err_text(-9999), "unknown error");
 }
@@ -220,7 +220,7 @@ static void copied_texts_are_harmless(void)
     UNIT_STR(to, "a????~ z");
     text_copy(to, 4, from, sizeof from - 1, true);
     UNIT_STR(to, "a??");
-    text_copy(to, sizeof to, NULL, 0, true);
+    text_copy(to, sizeof to, nullptr, 0, true);
     UNIT_STR(to, "");
 }
 

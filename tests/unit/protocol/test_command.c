@@ -63,19 +63,19 @@ static void query_with_and_without_attributes(void)
     const char *text;
     size_t n;
     struct packet p = packet_of(QUERY_97);
-    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, NULL), 0);
+    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, nullptr), 0);
     UNIT_UINT(n, 23);
     UNIT_MEM(text, "SELECT UNIX_TIMESTAMP()", 23);
     p = packet_of(QUERY_56);
-    UNIT_INT(command_query(&p, 0, &text, &n, NULL), 0);
+    UNIT_INT(command_query(&p, 0, &text, &n, nullptr), 0);
     UNIT_UINT(n, 23);
     UNIT_MEM(text, "SELECT UNIX_TIMESTAMP()", 23);
     p = packet_of("03");
-    UNIT_INT(command_query(&p, 0, &text, &n, NULL), 0);
+    UNIT_INT(command_query(&p, 0, &text, &n, nullptr), 0);
     UNIT_UINT(n, 0);
-    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, NULL), E_MALFORMED);
+    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, nullptr), E_MALFORMED);
     p = packet_of("03000253454c");
-    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, NULL), E_MALFORMED);
+    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, nullptr), E_MALFORMED);
 
     struct wire *w = wire_new(1000);
     UNIT_INT(command_put_query(w, CAP_QUERY_ATTRIBUTES, "SELECT UNIX_TIMESTAMP()", 23), 0);
@@ -106,11 +106,11 @@ static void query_attributes_are_passed_over(void)
     const char *text;
     size_t n;
     struct packet p = packet_of(hex);
-    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, NULL), 0);
+    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, nullptr), 0);
     UNIT_UINT(n, 8);
     UNIT_MEM(text, "SELECT 1", 8);
     p = packet_of("03fefffffffffffffffe01ff");
-    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, NULL), E_MALFORMED);
+    UNIT_INT(command_query(&p, CAP_QUERY_ATTRIBUTES, &text, &n, nullptr), E_MALFORMED);
 }
 
 static void register_slave(void)
@@ -149,7 +149,7 @@ static void binlog_dump(void)
 {
     struct binlog_dump d;
     struct packet p = packet_of(DUMP_97);
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), 0);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), 0);
     UNIT_TRUE(!d.by_gtid);
     UNIT_UINT(d.pos, 1399);
     UNIT_UINT(d.flags, DUMP_HEARTBEAT_V2);
@@ -162,12 +162,12 @@ static void binlog_dump(void)
     UNIT_INT(command_put_binlog_dump(w, &d), E_INVALID);
     wire_free(w);
     p = packet_of("1204000000000001000000");
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), 0);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), 0);
     UNIT_STR(d.file, "");
     p = packet_of("120400000000000100000061006200");
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), E_MALFORMED);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), E_MALFORMED);
     p = packet_of("1204000000000001000000616200");
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), 0);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), 0);
     UNIT_STR(d.file, "ab");
 }
 
@@ -175,7 +175,7 @@ static void binlog_dump_gtid(void)
 {
     struct binlog_dump d;
     struct packet p = packet_of(DUMP_GTID_97);
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), 0);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), 0);
     UNIT_TRUE(d.by_gtid);
     UNIT_UINT(d.pos, 4);
     UNIT_UINT(d.server_id, 12);
@@ -188,15 +188,15 @@ static void binlog_dump_gtid(void)
     UNIT_INT(command_put_binlog_dump(w, &d), 0);
     struct packet back = {.data = wire_output(w)->data + 4, .len = wire_output(w)->len - 4};
     struct binlog_dump again;
-    UNIT_INT(command_binlog_dump(&back, &again, NULL), 0);
+    UNIT_INT(command_binlog_dump(&back, &again, nullptr), 0);
     UNIT_UINT(again.pos, 5ull << 32);
     UNIT_STR(again.file, "b.000001");
     UNIT_UINT(again.ngtids, 0);
     wire_free(w);
     p = packet_of(DUMP_GTID_97 "00");
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), E_MALFORMED);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), E_MALFORMED);
     p = packet_of("1e02000c000000ffffffff04");
-    UNIT_INT(command_binlog_dump(&p, &d, NULL), E_MALFORMED);
+    UNIT_INT(command_binlog_dump(&p, &d, nullptr), E_MALFORMED);
 }
 
 static void small_commands(void)
@@ -204,15 +204,15 @@ static void small_commands(void)
     char db[8];
     uint32_t id;
     struct packet p = packet_of("0273686f70");
-    UNIT_INT(command_init_db(&p, db, sizeof(db), NULL), 0);
+    UNIT_INT(command_init_db(&p, db, sizeof(db), nullptr), 0);
     UNIT_STR(db, "shop");
     p = packet_of("0273686f7073686f70");
-    UNIT_INT(command_init_db(&p, db, sizeof(db), NULL), E_MALFORMED);
+    UNIT_INT(command_init_db(&p, db, sizeof(db), nullptr), E_MALFORMED);
     p = packet_of("0c01020000");
-    UNIT_INT(command_kill(&p, &id, NULL), 0);
+    UNIT_INT(command_kill(&p, &id, nullptr), 0);
     UNIT_UINT(id, 513);
     p = packet_of("0c010200");
-    UNIT_INT(command_kill(&p, &id, NULL), E_MALFORMED);
+    UNIT_INT(command_kill(&p, &id, nullptr), E_MALFORMED);
 }
 
 static void stream_packets(void)
@@ -271,7 +271,7 @@ static void acknowledgements(void)
 {
     struct semisync_ack ack;
     struct packet p = packet_of(ACK_97);
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), 0);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), 0);
     UNIT_UINT(ack.pos, 474);
     UNIT_STR(ack.file, "mysql-bin.000003");
     struct wire *w = wire_new(1000);
@@ -281,17 +281,17 @@ static void acknowledgements(void)
     expect_output(w, 0, ACK_97);
     wire_free(w);
     p.seq = 1;
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), E_MALFORMED);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), E_MALFORMED);
     p = packet_of(ACK_97 "00");
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), 0);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), 0);
     UNIT_STR(ack.file, "mysql-bin.000003");
     p = packet_of("efda01000000000000");
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), E_MALFORMED);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), E_MALFORMED);
     p = packet_of("ee"
                   "da0100000000000061");
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), E_MALFORMED);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), E_MALFORMED);
     p = packet_of("efda0100000000000061006200");
-    UNIT_INT(semisync_ack_parse(&p, &ack, NULL), E_MALFORMED);
+    UNIT_INT(semisync_ack_parse(&p, &ack, nullptr), E_MALFORMED);
 }
 
 /* ---- invalid packets ---- */
@@ -313,25 +313,25 @@ static int parse_all(const uint8_t *data, size_t n)
     struct semisync_ack ack;
     int good = 0;
     for (uint32_t caps = 0; caps <= CAP_QUERY_ATTRIBUTES; caps += CAP_QUERY_ATTRIBUTES) {
-        if (command_query(&p, caps, &text, &len, NULL) == 0) {
+        if (command_query(&p, caps, &text, &len, nullptr) == 0) {
             UNIT_TRUE(len <= n);
             good += len && text[0] && text[len - 1];
         }
     }
-    good += command_register_slave(&p, &r, NULL) == 0;
-    if (command_binlog_dump(&p, &d, NULL) == 0) {
+    good += command_register_slave(&p, &r, nullptr) == 0;
+    if (command_binlog_dump(&p, &d, nullptr) == 0) {
         UNIT_TRUE(d.ngtids <= n && strlen(d.file) <= n);
         good++;
     }
-    good += command_init_db(&p, db, sizeof(db), NULL) == 0;
-    good += command_kill(&p, &id, NULL) == 0;
+    good += command_init_db(&p, db, sizeof(db), nullptr) == 0;
+    good += command_kill(&p, &id, nullptr) == 0;
     for (int semisync = 0; semisync < 2; semisync++) {
-        if (stream_parse(&p, semisync, &s, NULL) == 0 && s.kind == STREAM_EVENT) {
+        if (stream_parse(&p, semisync, &s, nullptr) == 0 && s.kind == STREAM_EVENT) {
             UNIT_TRUE(s.n < n);
             good += s.event[0] | s.event[s.n - 1] | 1;
         }
     }
-    good += semisync_ack_parse(&p, &ack, NULL) == 0;
+    good += semisync_ack_parse(&p, &ack, nullptr) == 0;
     free(exact);
     return good;
 }

@@ -63,7 +63,7 @@ static void frames_come_back(void)
 {
     static const size_t sizes[] = {1, 49, 50, 51, 1000, 1 << 20, (1 << 20) + 1, 3500000};
     uint8_t *data = malloc(3500000);
-    UNIT_REQUIRE(data != NULL);
+    UNIT_REQUIRE(data != nullptr);
     for (size_t k = 0; k < N_CHOICES; k++) {
         struct compress *c = compress_new(&CHOICES[k]);
         for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -76,7 +76,7 @@ static void frames_come_back(void)
                 fill(data, sizes[i], kind);
                 UNIT_INT(compress_pack(c, data, sizes[i], &seq, &packed), 0);
                 while (at < packed.len && compress_unpack(c, packed.data + at, packed.len - at,
-                                                          &used, &at_seq, &plain, NULL) == 1) {
+                                                          &used, &at_seq, &plain, nullptr) == 1) {
                     UNIT_UINT(at_seq, (uint8_t)(250 + count));
                     at += used;
                     count++;
@@ -112,13 +112,13 @@ static void cut_frames_wait_and_changed_ones_fail(void)
         for (size_t cut = 0; cut < packed.len; cut++) {
             /* Exact size: a sanitizer sees reads after the end. */
             uint8_t *exact = malloc(cut ? cut : 1);
-            UNIT_REQUIRE(exact != NULL);
+            UNIT_REQUIRE(exact != nullptr);
             memcpy(exact, packed.data, cut);
-            UNIT_INT(compress_unpack(c, exact, cut, &used, &seq, &plain, NULL), 0);
+            UNIT_INT(compress_unpack(c, exact, cut, &used, &seq, &plain, nullptr), 0);
             /* Now the frame's length says that the frame is complete, but its data is truncated. */
             if (cut >= COMPRESS_HEAD) {
                 le_put(exact, cut - COMPRESS_HEAD, 3);
-                UNIT_INT(compress_unpack(c, exact, cut, &used, &seq, &plain, NULL), E_MALFORMED);
+                UNIT_INT(compress_unpack(c, exact, cut, &used, &seq, &plain, nullptr), E_MALFORMED);
             }
             free(exact);
             UNIT_UINT(plain.len, 0);
@@ -140,7 +140,7 @@ static void cut_frames_wait_and_changed_ones_fail(void)
         UNIT_TRUE(wrong > packed.len);
         buf_reset(&plain);
         /* After all these errors, the struct still works. */
-        UNIT_INT(compress_unpack(c, packed.data, packed.len, &used, &seq, &plain, NULL), 1);
+        UNIT_INT(compress_unpack(c, packed.data, packed.len, &used, &seq, &plain, nullptr), 1);
         UNIT_MEM(plain.data, data, sizeof(data));
         buf_free(&packed);
         buf_free(&plain);
@@ -165,7 +165,7 @@ static void pure_noise(void)
                 data[6] = 0;
             }
             buf_reset(&plain);
-            int rc = compress_unpack(c, data, sizeof(data), &used, &seq, &plain, NULL);
+            int rc = compress_unpack(c, data, sizeof(data), &used, &seq, &plain, nullptr);
             UNIT_TRUE(rc == E_MALFORMED || (rc == 1 && used <= sizeof(data)) || rc == 0);
         }
         buf_free(&plain);
@@ -183,8 +183,8 @@ struct pair {
 static struct pair pair_new(const struct compress_choice *choice, size_t max_packet)
 {
     struct pair p = {wire_new(max_packet), wire_new(max_packet)};
-    UNIT_INT(wire_start_compress(p.a, choice, NULL), 0);
-    UNIT_INT(wire_start_compress(p.b, choice, NULL), 0);
+    UNIT_INT(wire_start_compress(p.a, choice, nullptr), 0);
+    UNIT_INT(wire_start_compress(p.b, choice, nullptr), 0);
     wire_seq_reset(p.a);
     wire_seq_reset(p.b);
     return p;
@@ -205,8 +205,8 @@ static int carry(struct wire *a, struct wire *b, size_t piece, size_t *packets, 
     for (size_t at = 0; at < out->len && rc >= 0;) {
         struct packet p;
         size_t n = piece < out->len - at ? piece : out->len - at;
-        rc = wire_feed(b, out->data + at, n, NULL);
-        while (rc >= 0 && (rc = wire_next(b, &p, NULL)) == 1) {
+        rc = wire_feed(b, out->data + at, n, nullptr);
+        while (rc >= 0 && (rc = wire_next(b, &p, nullptr)) == 1) {
             ++*packets;
             *bytes += p.len;
         }
@@ -253,7 +253,7 @@ static void large_packets(void)
 {
     enum { N = 40000000 };
     uint8_t *data = malloc(N);
-    UNIT_REQUIRE(data != NULL);
+    UNIT_REQUIRE(data != nullptr);
     fill(data, N, 1);
     for (size_t k = 0; k < 2; k++) {
         struct pair p = pair_new(&CHOICES[k], N);
@@ -311,13 +311,14 @@ static void out_of_sequence(void)
     struct packet p;
     struct pair w = pair_new(&CHOICES[0], 1000);
     size_t n = frame(packed, 0, packet, sizeof(packet));
-    UNIT_INT(wire_feed(w.a, packed, n, NULL), 0);
-    UNIT_INT(wire_next(w.a, &p, NULL), 1); /* the number of the packet itself (99) is not checked */
+    UNIT_INT(wire_feed(w.a, packed, n, nullptr), 0);
+    UNIT_INT(wire_next(w.a, &p, nullptr),
+             1); /* the number of the packet itself (99) is not checked */
     n = frame(packed, 3, packet, sizeof(packet));
-    UNIT_INT(wire_feed(w.a, packed, n, NULL), 0);
-    UNIT_INT(wire_next(w.a, &p, NULL), E_MALFORMED);
-    UNIT_INT(wire_next(w.a, &p, NULL), E_MALFORMED);
-    UNIT_INT(wire_feed(w.a, packed, n, NULL), E_MALFORMED);
+    UNIT_INT(wire_feed(w.a, packed, n, nullptr), 0);
+    UNIT_INT(wire_next(w.a, &p, nullptr), E_MALFORMED);
+    UNIT_INT(wire_next(w.a, &p, nullptr), E_MALFORMED);
+    UNIT_INT(wire_feed(w.a, packed, n, nullptr), E_MALFORMED);
     pair_free(&w);
 }
 
@@ -368,10 +369,10 @@ static void too_many_frames_wait(void)
     uint8_t *data = calloc(1, 1 << 20);
     int rc = 0;
     size_t fed = 0;
-    UNIT_REQUIRE(data != NULL);
+    UNIT_REQUIRE(data != nullptr);
     le_put(data, 0xffffff, 3);
     for (int i = 0; i < 100 && !rc; i++, fed++) {
-        rc = wire_feed(w.a, data, 1 << 20, NULL); /* nobody calls wire_next */
+        rc = wire_feed(w.a, data, 1 << 20, nullptr); /* nobody calls wire_next */
     }
     UNIT_INT(rc, E_TOOBIG);
     UNIT_TRUE(fed < 40);
@@ -395,16 +396,16 @@ static void mutated_streams(void)
             struct wire *w = wire_new(4000);
             struct packet p;
             uint8_t *bad = malloc(sent->len);
-            UNIT_REQUIRE(bad != NULL);
-            UNIT_INT(wire_start_compress(w, &CHOICES[k], NULL), 0);
+            UNIT_REQUIRE(bad != nullptr);
+            UNIT_INT(wire_start_compress(w, &CHOICES[k], nullptr), 0);
             memcpy(bad, sent->data, sent->len);
             for (uint32_t c = noise() % 4; c-- > 0;) {
                 bad[noise() % sent->len] ^= (uint8_t)(1u << noise() % 8);
             }
             size_t n = noise() % 3 ? sent->len : noise() % sent->len;
-            int rc = wire_feed(w, bad, n, NULL);
+            int rc = wire_feed(w, bad, n, nullptr);
             size_t count = 0;
-            while (rc >= 0 && (rc = wire_next(w, &p, NULL)) == 1) {
+            while (rc >= 0 && (rc = wire_next(w, &p, nullptr)) == 1) {
                 UNIT_TRUE(p.len <= 4000);
                 count++;
             }

@@ -112,7 +112,7 @@ static void read_only_has_levels_in_mariadb_12(void)
     UNIT_TRUE(dialect_is_read_only("1") && dialect_is_read_only("ON"));
     UNIT_TRUE(dialect_is_read_only("NO_LOCK") && dialect_is_read_only("NO_LOCK_NO_ADMIN"));
     UNIT_TRUE(!dialect_is_read_only("0") && !dialect_is_read_only("OFF"));
-    UNIT_TRUE(!dialect_is_read_only("") && !dialect_is_read_only(NULL));
+    UNIT_TRUE(!dialect_is_read_only("") && !dialect_is_read_only(nullptr));
 }
 
 UNIT_MAIN("dialect", UNIT_TEST(read_only_has_levels_in_mariadb_12),

@@ -44,7 +44,7 @@ static void check_gtid(const struct sample_event *e, const struct event_format *
 {
     struct event_gtid g;
     char text[GTID_TEXT_SIZE];
-    if (UNIT_INT(event_gtid_read(f, event, e->size, &g, NULL), 0)) {
+    if (UNIT_INT(event_gtid_read(f, event, e->size, &g, nullptr), 0)) {
         gtid_text(&g.gtid, text, sizeof text);
         UNIT_STR(text, e->gtid);
         UNIT_UINT(g.transaction_length, e->length);
@@ -69,12 +69,12 @@ static void check_set(const struct sample_event *e, const struct event_format *f
     struct cur body;
     struct buf b;
     buf_init(&b, BUF_MAX);
-    UNIT_INT(event_gtid_list_read(f, event, e->size, set, &flags, NULL), 0);
+    UNIT_INT(event_gtid_list_read(f, event, e->size, set, &flags, nullptr), 0);
     UNIT_TRUE(mysql || flags == 0);
-    UNIT_INT(gtid_set_parse(want, text, strlen(text), NULL), 0);
+    UNIT_INT(gtid_set_parse(want, text, strlen(text), nullptr), 0);
     UNIT_TRUE(gtid_set_equal(set, want));
     gtid_set_encode(set, &b);
-    UNIT_INT(event_body(f, event, e->size, &body, NULL), 0);
+    UNIT_INT(event_body(f, event, e->size, &body, nullptr), 0);
     if (mysql && body.p[7] == 1 && b.data[7] == 0) {
         needlessly_tagged++;
     } else if (UNIT_UINT(b.len, cur_left(&body)) && mysql) {
@@ -94,7 +94,7 @@ static void check_text(const struct sample_event *e, const struct event_format *
     switch (e->type) {
     case EVENT_QUERY:
     case EVENT_EXECUTE_LOAD_QUERY:
-        UNIT_INT(event_query_read(f, event, e->size, &q, NULL), 0);
+        UNIT_INT(event_query_read(f, event, e->size, &q, nullptr), 0);
         UNIT_TRUE(q.text_len > 0 && q.error == 0);
         if (!strcmp(e->text, "-")) {
             return;
@@ -102,7 +102,7 @@ static void check_text(const struct sample_event *e, const struct event_format *
         snprintf(text, sizeof text, "%.*s", (int)q.text_len, q.text);
         break;
     case EVENT_ROTATE:
-        UNIT_INT(event_rotate_read(f, event, e->size, &r, NULL), 0);
+        UNIT_INT(event_rotate_read(f, event, e->size, &r, nullptr), 0);
         snprintf(text, sizeof text, "%" PRIu64 " %s", r.pos, r.name);
         break;
     default: return;
@@ -122,12 +122,12 @@ static void check_info(const struct sample_event *e, const struct event_format *
     const char *text = buf_cstr(&info);
     UNIT_TRUE(info.err == 0 && text[0] != '(');
     if (event_is_gtid((uint8_t)e->type) && strcmp(e->gtid, "-") != 0) {
-        UNIT_TRUE(strstr(text, e->gtid) != NULL);
+        UNIT_TRUE(strstr(text, e->gtid) != nullptr);
     } else if (e->type == EVENT_QUERY) {
         /* Compare only the beginning: the listing has a blank for any other white space. */
         char begin[8];
         snprintf(begin, sizeof begin, "%s", strcmp(e->text, "-") ? e->text : "");
-        UNIT_TRUE(strstr(text, begin) != NULL);
+        UNIT_TRUE(strstr(text, begin) != nullptr);
     } else if (e->type == EVENT_XID) {
         UNIT_TRUE(strncmp(text, "COMMIT /* xid=", 14) == 0 && strstr(text, e->text) == text + 14);
     } else if (e->type == EVENT_XA_PREPARE) {
@@ -250,7 +250,7 @@ static void formats(void)
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         const struct sample *s = sample_named(known[i].name);
         struct event_format f;
-        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, NULL), 0);
+        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, nullptr), 0);
         UNIT_TRUE(!strncmp(f.version, known[i].version, strlen(known[i].version)));
         UNIT_INT(f.flavour, known[i].flavour);
         UNIT_UINT(f.checksum, known[i].checksum);
@@ -272,7 +272,7 @@ static void check_flips(const struct sample *s, const struct sample_event *e,
         bool in_use = e->type == EVENT_FORMAT_DESCRIPTION && bit == 17 * 8;
         bool says_no_crc = e->type != EVENT_FORMAT_DESCRIPTION && f->checksum == CHECKSUM_NONE;
         event[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        int rc = event_crc_check(f, event, e->size, NULL);
+        int rc = event_crc_check(f, event, e->size, nullptr);
         if (in_use || says_no_crc) {
             UNIT_INT(rc, 0);
         } else if (rc != E_CORRUPT && !(rc == E_MALFORMED && bit / 8 >= 9 && bit / 8 < 13) &&
@@ -282,7 +282,7 @@ static void check_flips(const struct sample *s, const struct sample_event *e,
         }
         event[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
-    UNIT_INT(event_crc_check(f, event, e->size, NULL), 0);
+    UNIT_INT(event_crc_check(f, event, e->size, nullptr), 0);
     if (event_crc_size(f, event[4])) {
         event[e->size - 1] ^= 0xff;
         event_crc_set(event, e->size);
@@ -306,7 +306,7 @@ static void format_with_a_hidden_version(void)
         memset(fde + EVENT_HEADER_SIZE + 2, 0, EVENT_VERSION_SIZE - 1);
         memcpy(fde + EVENT_HEADER_SIZE + 2, "8.0.36", 6);
         event_crc_set(fde, s->events[0].size);
-        UNIT_INT(event_format_read(fde, s->events[0].size, &f, NULL), 0);
+        UNIT_INT(event_format_read(fde, s->events[0].size, &f, nullptr), 0);
         UNIT_STR(f.version, "8.0.36");
         UNIT_INT(f.flavour, FLAVOUR_MARIADB);
     }
@@ -323,9 +323,9 @@ static void in_use_bit_does_not_count(void)
 {
     const struct sample *s = sample_named("mysql-9.7-in-use/mysql-bin.000004");
     struct event_format f;
-    UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, NULL), 0);
+    UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, nullptr), 0);
     UNIT_TRUE(s->data[4 + 17] & EVENT_FLAG_IN_USE);
-    UNIT_INT(event_crc_check(&f, s->data + 4, s->events[0].size, NULL), 0);
+    UNIT_INT(event_crc_check(&f, s->data + 4, s->events[0].size, nullptr), 0);
 }
 
 /* ---- truncated and changed events ---- */
@@ -343,7 +343,7 @@ static void read_all_ways(const struct event_format *f, const uint8_t *event, si
     int ok = !event_format_read(event, n, &format, &em);
     ok += !event_crc_check(f, event, n, &em);
     ok += !event_gtid_read(f, event, n, &gtid, &em);
-    ok += !event_gtid_list_read(f, event, n, set, NULL, &em);
+    ok += !event_gtid_list_read(f, event, n, set, nullptr, &em);
     ok += !event_gtid_list_read(f, event, n, state, &flags, &em);
     ok += !event_rotate_read(f, event, n, &rotate, &em);
     if (!event_query_read(f, event, n, &query, &em)) {
@@ -376,7 +376,7 @@ static void check_cuts(const struct sample *s, const struct sample_event *e,
     struct event_header h;
     for (size_t n = 0; n < e->size; n++) {
         uint8_t *event = sample_exact(s->data + e->offset, n);
-        UNIT_INT(event_header_read(event, n, &h, NULL), E_MALFORMED);
+        UNIT_INT(event_header_read(event, n, &h, nullptr), E_MALFORMED);
         read_all_ways(f, event, n);
         put_size(event, n);
         read_all_ways(f, event, n);
@@ -426,15 +426,15 @@ static void wrong_types_are_refused(void)
     struct event_rotate rotate;
     struct event_query query;
     struct errmsg em = {""};
-    UNIT_INT(event_format_read(fde, s->events[0].size, &f, NULL), 0);
+    UNIT_INT(event_format_read(fde, s->events[0].size, &f, nullptr), 0);
     same = f;
     UNIT_INT(event_format_read(previous, s->events[1].size, &f, &em), E_MALFORMED);
     UNIT_MEM(&f, &same, sizeof f);
     UNIT_TRUE(em.text[0] != 0);
-    UNIT_INT(event_gtid_read(&f, fde, s->events[0].size, &gtid, NULL), E_MALFORMED);
-    UNIT_INT(event_rotate_read(&f, fde, s->events[0].size, &rotate, NULL), E_MALFORMED);
-    UNIT_INT(event_query_read(&f, fde, s->events[0].size, &query, NULL), E_MALFORMED);
-    UNIT_INT(event_heartbeat_read(&f, fde, s->events[0].size, &rotate, NULL), E_MALFORMED);
+    UNIT_INT(event_gtid_read(&f, fde, s->events[0].size, &gtid, nullptr), E_MALFORMED);
+    UNIT_INT(event_rotate_read(&f, fde, s->events[0].size, &rotate, nullptr), E_MALFORMED);
+    UNIT_INT(event_query_read(&f, fde, s->events[0].size, &query, nullptr), E_MALFORMED);
+    UNIT_INT(event_heartbeat_read(&f, fde, s->events[0].size, &rotate, nullptr), E_MALFORMED);
 }
 
 /* ---- events that we build ---- */
@@ -480,7 +480,7 @@ static void built_as_captured(void)
     UNIT_UINT(b.len, 39);
     UNIT_UINT(crc_at_end(&b), 0x43600faa);
     buf_reset(&b);
-    UNIT_INT(gtid_set_parse(state, "0-31-5", 6, NULL), 0);
+    UNIT_INT(gtid_set_parse(state, "0-31-5", 6, nullptr), 0);
     event_build_gtid_list(&b, 31, CHECKSUM_CRC32, state, 0, 1253);
     UNIT_UINT(b.len, 43);
     UNIT_UINT(crc_at_end(&b), 0xcaabb8b2);
@@ -502,20 +502,20 @@ static void built_reads_back(void)
         struct event_format f;
         event_format_init(&f, FLAVOUR_MYSQL, checksum);
         event_build_rotate(&b, 7, checksum, "b.000001", pos);
-        UNIT_INT(event_crc_check(&f, b.data, b.len, NULL), 0);
-        UNIT_INT(event_rotate_read(&f, b.data, b.len, &at, NULL), 0);
+        UNIT_INT(event_crc_check(&f, b.data, b.len, nullptr), 0);
+        UNIT_INT(event_rotate_read(&f, b.data, b.len, &at, nullptr), 0);
         UNIT_TRUE(at.pos == pos && !strcmp(at.name, "b.000001"));
         buf_reset(&b);
         event_build_heartbeat(&b, 7, checksum, false, "b.000001", pos);
-        UNIT_INT(event_crc_check(&f, b.data, b.len, NULL), 0);
-        UNIT_INT(event_heartbeat_read(&f, b.data, b.len, &at, NULL), 0);
+        UNIT_INT(event_crc_check(&f, b.data, b.len, nullptr), 0);
+        UNIT_INT(event_heartbeat_read(&f, b.data, b.len, &at, nullptr), 0);
         UNIT_TRUE(at.pos == (uint32_t)pos && !strcmp(at.name, "b.000001"));
         buf_reset(&b);
         event_build_heartbeat(&b, 7, checksum, true, "b.000001", pos);
-        UNIT_INT(event_crc_check(&f, b.data, b.len, NULL), 0);
-        UNIT_INT(event_heartbeat_read(&f, b.data, b.len, &at, NULL), 0);
+        UNIT_INT(event_crc_check(&f, b.data, b.len, nullptr), 0);
+        UNIT_INT(event_heartbeat_read(&f, b.data, b.len, &at, nullptr), 0);
         UNIT_TRUE(at.pos == pos && !strcmp(at.name, "b.000001"));
-        UNIT_INT(event_header_read(b.data, b.len, &h, NULL), 0);
+        UNIT_INT(event_header_read(b.data, b.len, &h, nullptr), 0);
         UNIT_TRUE(h.flags == 0 && h.server_id == 7 && h.timestamp == 0);
         for (size_t n = EVENT_HEADER_SIZE; n < b.len; n++) {
             uint8_t *cut = sample_exact(b.data, n);
@@ -539,10 +539,10 @@ static void built_gtid_lists(void)
         struct gtid_set *state = gtid_set_new(FLAVOUR_MARIADB),
                         *back = gtid_set_new(FLAVOUR_MARIADB);
         uint8_t flags = 0;
-        UNIT_INT(gtid_set_parse(state, texts[i], strlen(texts[i]), NULL), 0);
+        UNIT_INT(gtid_set_parse(state, texts[i], strlen(texts[i]), nullptr), 0);
         event_build_gtid_list(&b, 31, CHECKSUM_CRC32, state, GTID_LIST_UNTIL_REACHED, 1253);
-        UNIT_INT(event_crc_check(&f, b.data, b.len, NULL), 0);
-        UNIT_INT(event_gtid_list_read(&f, b.data, b.len, back, &flags, NULL), 0);
+        UNIT_INT(event_crc_check(&f, b.data, b.len, nullptr), 0);
+        UNIT_INT(event_gtid_list_read(&f, b.data, b.len, back, &flags, nullptr), 0);
         UNIT_UINT(flags, GTID_LIST_UNTIL_REACHED);
         UNIT_TRUE(gtid_set_equal(state, back));
         buf_reset(&b);
@@ -566,11 +566,11 @@ static void built_formats(void)
         unsigned how = i % 4;
         struct event_format was, is;
         struct event_header h;
-        UNIT_INT(event_build_format(&b, fde, n, how, NULL), 0);
-        UNIT_INT(event_format_read(fde, n, &was, NULL), 0);
-        UNIT_INT(event_format_read(b.data, b.len, &is, NULL), 0);
-        UNIT_INT(event_crc_check(&is, b.data, b.len, NULL), 0);
-        UNIT_INT(event_header_read(b.data, b.len, &h, NULL), 0);
+        UNIT_INT(event_build_format(&b, fde, n, how, nullptr), 0);
+        UNIT_INT(event_format_read(fde, n, &was, nullptr), 0);
+        UNIT_INT(event_format_read(b.data, b.len, &is, nullptr), 0);
+        UNIT_INT(event_crc_check(&is, b.data, b.len, nullptr), 0);
+        UNIT_INT(event_header_read(b.data, b.len, &h, nullptr), 0);
         UNIT_UINT(is.created, how & EVENT_FDE_CREATED_0 ? 0 : was.created);
         UNIT_UINT(h.log_pos, how & EVENT_FDE_LOG_POS_0 ? 0 : s->events[0].log_pos);
         UNIT_UINT(h.flags & EVENT_FLAG_IN_USE, 0);
@@ -582,14 +582,14 @@ static void built_formats(void)
         }
         buf_reset(&b);
         UNIT_INT(
-            event_build_format(&b, s->data + s->events[1].offset, s->events[1].size, how, NULL),
+            event_build_format(&b, s->data + s->events[1].offset, s->events[1].size, how, nullptr),
             E_MALFORMED);
         UNIT_UINT(b.len, 0);
     }
     buf_free(&b);
     buf_init(&b, 50);
     const struct sample *s = sample_named(names[0]);
-    UNIT_INT(event_build_format(&b, s->data + 4, s->events[0].size, 0, NULL), E_TOOBIG);
+    UNIT_INT(event_build_format(&b, s->data + 4, s->events[0].size, 0, nullptr), E_TOOBIG);
     event_build_rotate(&b, 1, CHECKSUM_CRC32, "a name that does not fit into fifty bytes", 4);
     UNIT_INT(b.err, E_TOOBIG);
     buf_free(&b);
@@ -609,8 +609,8 @@ static void gtid_variants(void)
         "\x02\x59\x03\x04\xf1\x03\0\0\0\x02\x04\x04\x06\x0amytag\x08\0\x0a\x04"
         "\x0c\x7f\xbf\xc1\xbc\x74\xbb\x60\x06\x10\x85\x05\x12"
         "\x83\x12\x0b\xdc\xab\x70\x04";
-    UNIT_INT(event_crc_check(&f, tagged, sizeof tagged - 1, NULL), 0);
-    UNIT_INT(event_gtid_read(&f, tagged, sizeof tagged - 1, &g, NULL), 0);
+    UNIT_INT(event_crc_check(&f, tagged, sizeof tagged - 1, nullptr), 0);
+    UNIT_INT(event_gtid_read(&f, tagged, sizeof tagged - 1, &g, nullptr), 0);
     gtid_text(&g.gtid, text, sizeof text);
     UNIT_STR(text, "741e758a-e524-11f1-b8d6-02fc00000001:mytag:1");
     UNIT_UINT(g.transaction_length, 353);
@@ -620,7 +620,7 @@ static void gtid_variants(void)
     memcpy(large, tagged, sizeof large);
     UNIT_TRUE(large[30] == 0x95 && large[31] == 0x03);
     large[31] = 0x07;
-    UNIT_INT(event_gtid_read(&f, large, sizeof large, &g, NULL), E_MALFORMED);
+    UNIT_INT(event_gtid_read(&f, large, sizeof large, &g, nullptr), E_MALFORMED);
 }
 
 /* In a GTID event of MariaDB, the flags say which optional fields there are. Those fields come
@@ -639,13 +639,13 @@ static void mariadb_gtid_extras(void)
     memcpy(event, xa, sizeof event);
     put_size(event, sizeof event);
     event_format_init(&f, FLAVOUR_MARIADB, CHECKSUM_NONE);
-    UNIT_INT(event_gtid_read(&f, event, sizeof event, &g, NULL), 0);
+    UNIT_INT(event_gtid_read(&f, event, sizeof event, &g, nullptr), 0);
     gtid_text(&g.gtid, text, sizeof text);
     UNIT_STR(text, "0-31-5");
     UNIT_UINT(g.flags, 0x4c);
     put_size(event, sizeof event - 2);
-    UNIT_INT(event_gtid_read(&f, event, sizeof event - 2, &g, NULL), E_MALFORMED);
-    UNIT_INT(event_gtid_read(&f, commit_id, sizeof commit_id - 1, &g, NULL), 0);
+    UNIT_INT(event_gtid_read(&f, event, sizeof event - 2, &g, nullptr), E_MALFORMED);
+    UNIT_INT(event_gtid_read(&f, commit_id, sizeof commit_id - 1, &g, nullptr), 0);
     UNIT_UINT(g.commit_id, 0x1234);
 }
 

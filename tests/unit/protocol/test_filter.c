@@ -18,7 +18,7 @@ static int drain(struct filter *f, struct buf *out)
 {
     struct filter_output next;
     int rv;
-    while ((rv = filter_next(f, &next, NULL)) > 0) {
+    while ((rv = filter_next(f, &next, nullptr)) > 0) {
         size_t end = out->len + next.size;
         buf_bytes(out, next.bytes.data, next.bytes.len);
         while (out->len < end) {
@@ -37,7 +37,7 @@ static int filter_log(struct span log, size_t from, const struct event_format *f
     int rv = 0;
     filter_skip_to(f, skip_to);
     for (size_t at = from; rv >= 0 && at < log.len; at += event_size(log.data + at)) {
-        int fed = filter_feed(f, format, log.data + at, true, at, NULL);
+        int fed = filter_feed(f, format, log.data + at, true, at, nullptr);
         rv = fed < 0 ? fed : drain(f, out);
         if (fed == FILTER_AS_IT_IS) {
             buf_bytes(out, log.data + at, event_size(log.data + at));
@@ -54,12 +54,13 @@ static void statements_lose_the_names_of_other_tables(void)
 {
     static const char *const hidden = "hidden", *const refused = "refused";
     static const char *const cases[][2] = {
-        {"ALTER TABLE people ADD a INT", NULL},
-        {"CREATE TABLE shop.a (id INT) PARTITION BY LIST (id) (PARTITION p VALUES IN (1))", NULL},
-        {"CREATE INDEX i ON `shop` . `a` (id)", NULL},
-        {"TRUNCATE people", NULL},
-        {"DROP DATABASE crm", NULL},
-        {"ALTER DATABASE CHARACTER SET latin1", NULL},
+        {"ALTER TABLE people ADD a INT", nullptr},
+        {"CREATE TABLE shop.a (id INT) PARTITION BY LIST (id) (PARTITION p VALUES IN (1))",
+         nullptr},
+        {"CREATE INDEX i ON `shop` . `a` (id)", nullptr},
+        {"TRUNCATE people", nullptr},
+        {"DROP DATABASE crm", nullptr},
+        {"ALTER DATABASE CHARACTER SET latin1", nullptr},
         {"ALTER DATABASE other CHARACTER SET latin1", hidden},
         {"ALTER TABLE pay ADD a INT", hidden},
         {"ALTER TABLE PEOPLE ADD a INT", hidden},
@@ -166,7 +167,7 @@ static void expect_rows(const char *events, bool keeps_sizes, const char *want)
     UNIT_INT(filter_log((struct span){log.data, log.len}, 0, &format, options, 0, &out), 0);
     for (size_t at = 0; at < out.len; at += event_size(out.data + at)) {
         const uint8_t *e = out.data + at, *body = e + EVENT_HEADER_SIZE;
-        UNIT_INT(event_crc_check(&format, e, event_size(e), NULL), 0);
+        UNIT_INT(event_crc_check(&format, e, event_size(e), nullptr), 0);
         UNIT_TRUE(!keeps_sizes || le_u32(e + LOG_POS_AT) == at + event_size(e));
         buf_u8(&got, e[4] == EVENT_IGNORABLE   ? '-'
                      : e[4] == EVENT_TABLE_MAP ? *body ^ 0x20
@@ -226,13 +227,13 @@ static int filter_fragments(const char *patterns, char table, uint16_t flags)
                         (struct filter_options){.tables.patterns = patterns}, 0, &out);
     for (const uint8_t *e = out.data; !rv && out.len && e < out.data + out.len;
          e += event_size(e)) {
-        UNIT_INT(event_body(&format, e, event_size(e), &body, NULL), 0);
-        rv = e[4] == EVENT_ROWS_FRAGMENT ? fragment_join(&joiner, body, NULL) : 0;
+        UNIT_INT(event_body(&format, e, event_size(e), &body, nullptr), 0);
+        rv = e[4] == EVENT_ROWS_FRAGMENT ? fragment_join(&joiner, body, nullptr) : 0;
     }
     UNIT_TRUE(rv || !out.len);
     if (rv > 0) {
         UNIT_INT(event_size(joiner.event.data), 120);
-        UNIT_INT(fragment_join(&joiner, body, NULL), E_MALFORMED); /* out of order */
+        UNIT_INT(fragment_join(&joiner, body, nullptr), E_MALFORMED); /* out of order */
         rv = joiner.event.data[EVENT_HEADER_SIZE];
     }
     buf_free(&joiner.event);
@@ -288,9 +289,9 @@ static uint64_t check_transaction(struct span log, size_t from, const struct eve
     for (size_t at = 0; at < out.len; at += event_size(out.data + at)) {
         const uint8_t *e = out.data + at;
         UNIT_INT(where, TXN_INSIDE);
-        UNIT_INT(event_crc_check(format, e, event_size(e), NULL), 0);
+        UNIT_INT(event_crc_check(format, e, event_size(e), nullptr), 0);
         UNIT_TRUE(!options.keeps_sizes || le_u32(e + LOG_POS_AT) == from + at + event_size(e));
-        where = txn_feed(&txn, format, e, event_size(e), NULL);
+        where = txn_feed(&txn, format, e, event_size(e), nullptr);
         txn.length = options.keeps_sizes ? txn.length : 0;
         types |= type_bit(e[4]);
     }
@@ -306,10 +307,10 @@ static uint64_t check_sample(const char *name, struct filter_options options)
     struct txn txn;
     uint64_t types = 0;
     txn_init(&txn);
-    UNIT_INT(event_format_read(s->data + EVENT_MAGIC_SIZE, s->events[0].size, &format, NULL), 0);
+    UNIT_INT(event_format_read(s->data + EVENT_MAGIC_SIZE, s->events[0].size, &format, nullptr), 0);
     for (const struct sample_event *e = s->events; e < s->events + s->count; e++) {
         size_t end = e->offset + e->size;
-        if (txn_feed(&txn, &format, s->data + e->offset, e->size, NULL) == TXN_END) {
+        if (txn_feed(&txn, &format, s->data + e->offset, e->size, nullptr) == TXN_END) {
             types |= check_transaction((struct span){s->data, end}, end - txn.size, &format,
                                        options);
         }

@@ -42,7 +42,7 @@ static const char *text_of(const struct gtid_set *set)
 static struct gtid gtid_named(enum flavour flavour, const char *text)
 {
     struct gtid g = {.flavour = FLAVOUR_NONE};
-    UNIT_INT(gtid_parse(&g, flavour, text, NULL), 0);
+    UNIT_INT(gtid_parse(&g, flavour, text, nullptr), 0);
     return g;
 }
 
@@ -111,12 +111,12 @@ static void one_gtid_refuses(void)
         "-1-1-1", "0-1-5,"};
     struct gtid g = {.gno = 77};
     for (size_t i = 0; i < sizeof mysql / sizeof *mysql; i++) {
-        UNIT_INT(gtid_parse(&g, FLAVOUR_MYSQL, mysql[i], NULL), E_INVALID);
+        UNIT_INT(gtid_parse(&g, FLAVOUR_MYSQL, mysql[i], nullptr), E_INVALID);
     }
     for (size_t i = 0; i < sizeof mariadb / sizeof *mariadb; i++) {
-        UNIT_INT(gtid_parse(&g, FLAVOUR_MARIADB, mariadb[i], NULL), E_INVALID);
+        UNIT_INT(gtid_parse(&g, FLAVOUR_MARIADB, mariadb[i], nullptr), E_INVALID);
     }
-    UNIT_INT(gtid_parse(&g, FLAVOUR_NONE, "0-1-5", NULL), E_INVALID);
+    UNIT_INT(gtid_parse(&g, FLAVOUR_NONE, "0-1-5", nullptr), E_INVALID);
     UNIT_UINT(g.gno, 77);
     uint8_t uuid[16];
     UNIT_INT(uuid_parse(uuid, UUID_A "0"), E_INVALID);
@@ -238,7 +238,7 @@ static void put_sid(struct buf *b, uint64_t n, ...)
     buf_u64(b, n);
     va_start(ap, n);
     for (const char *v = va_arg(ap, const char *); v; v = va_arg(ap, const char *)) {
-        buf_u64(b, strtoull(v, NULL, 0));
+        buf_u64(b, strtoull(v, nullptr, 0));
     }
     va_end(ap);
 }
@@ -261,7 +261,7 @@ static void hostile_bytes(void)
     struct buf b;
     buf_init(&b, BUF_MAX);
     buf_u64(&b, 1);
-    put_sid(&b, 2, "1", "5", "7", "9", NULL);
+    put_sid(&b, 2, "1", "5", "7", "9", nullptr);
     decode_is(&b, 0);
     static const char *const bad[][4] = {{"7", "9", "1", "5"},
                                          {"1", "5", "4", "9"},
@@ -273,22 +273,22 @@ static void hostile_bytes(void)
                                          {"1", "0xffffffffffffffff", "7", "9"}};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         buf_u64(&b, 1);
-        put_sid(&b, 2, bad[i][0], bad[i][1], bad[i][2], bad[i][3], NULL);
+        put_sid(&b, 2, bad[i][0], bad[i][1], bad[i][2], bad[i][3], nullptr);
         decode_is(&b, E_MALFORMED);
     }
     static const char *const counts[] = {"3", "0x1000000000000000", "0xffffffffffffffff",
                                          "0x00ffffffffffffff"};
     /* The bytes hold fewer UUIDs than the count says, then fewer intervals. */
     for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
-        buf_u64(&b, strtoull(counts[i], NULL, 0));
-        put_sid(&b, 1, "1", "5", NULL);
+        buf_u64(&b, strtoull(counts[i], nullptr, 0));
+        put_sid(&b, 1, "1", "5", nullptr);
         decode_is(&b, E_MALFORMED);
         buf_u64(&b, 1);
-        put_sid(&b, strtoull(counts[i], NULL, 0), "1", "5", NULL);
+        put_sid(&b, strtoull(counts[i], nullptr, 0), "1", "5", nullptr);
         decode_is(&b, E_MALFORMED);
     }
     buf_bytes(&b, "\x02\x01\0\0\0\0\0\x01", 8); /* tagged, but the first byte does not say so */
-    put_sid(&b, 0, NULL);
+    put_sid(&b, 0, nullptr);
     decode_is(&b, E_MALFORMED);
     static const char *const tags[] = {"\x04"
                                        "Ab",
@@ -306,15 +306,15 @@ static void hostile_bytes(void)
         decode_is(&b, E_MALFORMED);
     }
     buf_u64(&b, 2); /* unsorted and repeated UUIDs are allowed */
-    put_sid(&b, 1, "5", "9", NULL);
-    put_sid(&b, 1, "1", "5", NULL);
+    put_sid(&b, 1, "5", "9", nullptr);
+    put_sid(&b, 1, "1", "5", nullptr);
     decode_is(&b, 0);
     buf_free(&b);
     struct gtid_set *state = gtid_set_new(FLAVOUR_MARIADB);
     struct cur c = cur_of("\xff\xff\xff\x0f"
                           "0123456789abcdef",
                           20);
-    UNIT_INT(gtid_set_decode(state, &c, NULL), E_MALFORMED);
+    UNIT_INT(gtid_set_decode(state, &c, nullptr), E_MALFORMED);
     gtid_set_free(state);
 }
 
@@ -411,12 +411,12 @@ static void round_trip(const struct gtid_set *set)
     struct gtid_set *back = gtid_set_new(gtid_set_flavour(set));
     buf_init(&b, BUF_MAX);
     gtid_set_print(set, &b);
-    UNIT_INT(gtid_set_parse(back, (const char *)b.data, b.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(back, (const char *)b.data, b.len, nullptr), 0);
     UNIT_TRUE(gtid_set_equal(back, set));
     buf_reset(&b);
     gtid_set_encode(set, &b);
     struct cur c = cur_of(b.data, b.len);
-    UNIT_INT(gtid_set_decode(back, &c, NULL), 0);
+    UNIT_INT(gtid_set_decode(back, &c, nullptr), 0);
     UNIT_TRUE(cur_done(&c) && gtid_set_equal(back, set));
     buf_free(&b);
     gtid_set_free(back);
@@ -516,7 +516,7 @@ static void wrong_flavour(void)
     UNIT_STR(text_of(a), UUID_A ":1");
     gtid_set_free(a);
     gtid_set_free(b);
-    gtid_set_free(NULL);
+    gtid_set_free(nullptr);
 }
 
 /* Sets with 100,000 intervals. If any operation took quadratic time, the test would take
@@ -532,7 +532,7 @@ static void large_sets(void)
     for (uint64_t i = N; i > 0; i--) {
         buf_printf(&b, ":%llu", (unsigned long long)(2 * i)); /* descending: the worst order */
     }
-    UNIT_INT(gtid_set_parse(set, (const char *)b.data, b.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(set, (const char *)b.data, b.len, nullptr), 0);
     for (uint64_t i = 1; i <= N; i++) {
         g.gno = 2 * i;
         gtid_set_add(other, &g);
@@ -555,14 +555,14 @@ static void large_sets(void)
     for (uint32_t i = N; i > 0; i--) { /* many UUIDs, in descending order too */
         buf_printf(&b, "%08x-71ca-11e1-9e33-c80aa9429562:1,", i);
     }
-    UNIT_INT(gtid_set_parse(set, (const char *)b.data, b.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(set, (const char *)b.data, b.len, nullptr), 0);
     UNIT_UINT(gtid_set_count(set), N);
     buf_reset(&b);
     for (uint32_t i = N; i > 0; i--) {
         buf_printf(&b, "%s%u-%u-7", i == N ? "" : ",", i % 1000, i);
     }
     struct gtid_set *state = gtid_set_new(FLAVOUR_MARIADB);
-    UNIT_INT(gtid_set_parse(state, (const char *)b.data, b.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(state, (const char *)b.data, b.len, nullptr), 0);
     UNIT_UINT(gtid_set_count(state), N);
     round_trip(state);
     buf_free(&b);
@@ -732,7 +732,7 @@ static void lacks(enum flavour flavour, const char *held, const char *has, const
                   uint64_t count, const char *want)
 {
     struct gtid_set *a = set_of(flavour, held), *b = set_of(flavour, has),
-                    *c = applied ? set_of(flavour, applied) : NULL;
+                    *c = applied ? set_of(flavour, applied) : nullptr;
     struct gtid_set *lacking = gtid_lacking(a, b, c);
     struct buf text;
     buf_init(&text, BUF_MAX);
@@ -768,18 +768,18 @@ static void some_numbers_were_never_given(void)
 
 static void what_a_server_lacks(void)
 {
-    lacks(FLAVOUR_MYSQL, UUID_A ":1-117", UUID_A ":1-100," UUID_B ":1-5", NULL, 17,
+    lacks(FLAVOUR_MYSQL, UUID_A ":1-117", UUID_A ":1-100," UUID_B ":1-5", nullptr, 17,
           UUID_A ":101-117");
-    lacks(FLAVOUR_MYSQL, UUID_A ":1-117", UUID_A ":1-117," UUID_B ":1-5", NULL, 0, "");
-    lacks(FLAVOUR_MYSQL, UUID_A ":1-117," UUID_B ":7", "", NULL, 118,
+    lacks(FLAVOUR_MYSQL, UUID_A ":1-117", UUID_A ":1-117," UUID_B ":1-5", nullptr, 0, "");
+    lacks(FLAVOUR_MYSQL, UUID_A ":1-117," UUID_B ":7", "", nullptr, 118,
           UUID_A ":1-117,741e758a-e524-11f...");
-    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-90", NULL, 10, "0-1-91 to 0-1-100");
+    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-90", nullptr, 10, "0-1-91 to 0-1-100");
     /* Server 2 was promoted before it had everything. */
-    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-90,0-2-150", NULL, 10, "0-1-91 to 0-1-100");
-    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-100,0-2-101", NULL, 0, "");
+    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-90,0-2-150", nullptr, 10, "0-1-91 to 0-1-100");
+    lacks(FLAVOUR_MARIADB, "0-1-100", "0-1-100,0-2-101", nullptr, 0, "");
     /* A former master that lacks what its successor wrote. */
-    lacks(FLAVOUR_MARIADB, "0-1-100,0-2-632", "0-1-103", NULL, 529, "0-2-104 to 0-2-632");
-    lacks(FLAVOUR_MARIADB, "0-1-100,1-1-5", "0-1-99", NULL, 6, "0-1-100, 1-1-1 to 1-1-5");
+    lacks(FLAVOUR_MARIADB, "0-1-100,0-2-632", "0-1-103", nullptr, 529, "0-2-104 to 0-2-632");
+    lacks(FLAVOUR_MARIADB, "0-1-100,1-1-5", "0-1-99", nullptr, 6, "0-1-100, 1-1-1 to 1-1-5");
     /* The server does not log what it replicates, so its position as a replica counts. */
     lacks(FLAVOUR_MARIADB, "0-1-100", "", "0-1-100", 0, "");
     lacks(FLAVOUR_MARIADB, "0-1-100", "", "0-1-99", 100, "0-1-1 to 0-1-100");

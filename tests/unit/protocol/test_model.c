@@ -156,7 +156,7 @@ static union server *in_state(struct world *w, enum server_state state)
             return &w->db[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static union server *source_of(struct world *w)
@@ -380,7 +380,7 @@ static void rejoin(struct world w, int i, bool compares_all)
 
 static void explore_jobs(struct world w, bool seems_silent)
 {
-    union server *source = source_of(&w), *followed = NULL;
+    union server *source = source_of(&w), *followed = nullptr;
     bool is_changing = w.step != SOURCE_CHANGE_DONE;
     for (int i = 0; i < N; i++) {
         followed = !seems_silent && w.db[i].running && is_followed(&w, &w.db[i]) ? &w.db[i]

@@ -61,7 +61,7 @@ static void short_responses_end(void)
         struct wire *w = begin_response();
         put_ok_info(w, BOTH_CAPS[i],
                     &(struct ok_info){.affected = UINT64_MAX, .status = STATUS_MORE_RESULTS});
-        put_err_text(w, ER_UNKNOWN, NULL, "a text that is longer than the head of a packet");
+        put_err_text(w, ER_UNKNOWN, nullptr, "a text that is longer than the head of a packet");
         UNIT_TRUE(check_ends_at_last_byte(w, COM_QUERY, BOTH_CAPS[i]).failed);
         for (size_t parameters = 0; parameters < 3; parameters++) {
             w = begin_response();

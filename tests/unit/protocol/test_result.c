@@ -57,11 +57,11 @@ static void single_packets(void)
     expect_output(w, "0b00000200fc2c0105030001006869");
     put_eof(w, STATUS_AUTOCOMMIT, 0);
     expect_output(w, "05000003fe00000200");
-    put_err(w, ER_UNKNOWN_VARIABLE, NULL, "Unknown system variable '%s'", "GTID_MODE");
+    put_err(w, ER_UNKNOWN_VARIABLE, nullptr, "Unknown system variable '%s'", "GTID_MODE");
     expect_output(
         w, "2c000004ffa904234859303030556e6b6e6f776e2073797374656d207661726961626c65202747544"
            "9445f4d4f444527");
-    put_err_text(w, ER_SP_DOES_NOT_EXIST, NULL, "FUNCTION binlog_gtid_pos does not exist");
+    put_err_text(w, ER_SP_DOES_NOT_EXIST, nullptr, "FUNCTION binlog_gtid_pos does not exist");
     expect_output(w,
                   "30000005ff190523343230303046554e4354494f4e2062696e6c6f675f677469645f706f7320646f"
                   "6573206e6f74206578697374");
@@ -75,9 +75,9 @@ static size_t err_text_length(const char *text, bool formatted)
 {
     struct wire *w = wire_new(1000);
     if (formatted) {
-        put_err(w, 1236, NULL, "%s", text);
+        put_err(w, 1236, nullptr, "%s", text);
     } else {
-        put_err_text(w, 1236, NULL, text);
+        put_err_text(w, 1236, nullptr, text);
     }
     size_t n = wire_output(w)->len - PACKET_HEADER - 9;
     wire_free(w);
@@ -116,7 +116,7 @@ static void write_table(struct wire *w, uint32_t caps)
     rowset_str(&rs, "a");
     rowset_u64(&rs, UINT64_MAX);
     rowset_printf(&rs, "%lld", (long long)INT64_MIN);
-    rowset_str(&rs, NULL);
+    rowset_str(&rs, nullptr);
     rowset_row(&rs);
     rowset_bytes(&rs, "b\0c", 3);
     rowset_u64(&rs, 0);
@@ -165,25 +165,25 @@ static void table_round_trip(uint32_t caps, uint8_t packets)
     UNIT_UINT(r.status, STATUS_AUTOCOMMIT);
     UNIT_STR(result_column_name(&r, 0), "Name");
     UNIT_STR(result_column_name(&r, 3), "Remark");
-    UNIT_TRUE(result_column_name(&r, 4) == NULL);
+    UNIT_TRUE(result_column_name(&r, 4) == nullptr);
     UNIT_INT(result_column(&r, "sIzE"), 1);
     UNIT_INT(result_column(&r, "none"), -1);
     UNIT_INT(result_column_type(&r, 1), TYPE_LONGLONG);
     UNIT_STR(result_get(&r, 0, "Name"), "a");
     UNIT_STR(result_get(&r, 0, "Size"), "18446744073709551615");
     UNIT_STR(result_get(&r, 0, "Delta"), "-9223372036854775808");
-    UNIT_TRUE(result_get(&r, 0, "Remark") == NULL);
+    UNIT_TRUE(result_get(&r, 0, "Remark") == nullptr);
     size_t n;
     UNIT_MEM(result_value(&r, 1, 0, &n), "b\0c", 4);
     UNIT_UINT(n, 3);
-    UNIT_TRUE(result_value(&r, 1, 2, &n) == NULL);
+    UNIT_TRUE(result_value(&r, 1, 2, &n) == nullptr);
     UNIT_UINT(strlen(result_get(&r, 1, "remark")), 300);
     UNIT_STR(result_get(&r, 2, "Name"), "");
-    UNIT_TRUE(result_value(&r, 3, 0, NULL) == NULL);
-    UNIT_TRUE(result_value(&r, 0, 4, NULL) == NULL);
+    UNIT_TRUE(result_value(&r, 3, 0, nullptr) == nullptr);
+    UNIT_TRUE(result_value(&r, 0, 4, nullptr) == nullptr);
     result_reset(&r);
     UNIT_UINT(r.nrows, 0);
-    UNIT_TRUE(result_column_name(&r, 0) == NULL);
+    UNIT_TRUE(result_column_name(&r, 0) == nullptr);
     result_free(&r);
     wire_free(w);
     wire_free(reader);
@@ -232,7 +232,7 @@ static void recorded_answers(void)
     UNIT_INT(hears(&r, 0, "fe00000200", &em), RESULT_MORE);
     UNIT_INT(hears(&r, 0, "0a31373935323036393532", &em), RESULT_MORE);
     UNIT_INT(hears(&r, 0, "fe00002200", &em), RESULT_DONE);
-    UNIT_STR(result_value(&r, 0, 0, NULL), "1795206952");
+    UNIT_STR(result_value(&r, 0, 0, nullptr), "1795206952");
     UNIT_UINT(r.status, 0x22);
 
     result_reset(&r);

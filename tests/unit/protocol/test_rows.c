@@ -16,7 +16,7 @@ static void put_cells(const struct table_map *map, const struct cell *cells, str
 {
     for (size_t i = 0; i < map->n; i++) {
         if (cells[i].state == CELL_VALUE) {
-            UNIT_INT(value_exact(&map->columns[i], &cells[i], text, NULL), 0);
+            UNIT_INT(value_exact(&map->columns[i], &cells[i], text, nullptr), 0);
         }
         buf_str(text, cells[i].state == CELL_NULL        ? "NULL|"
                       : cells[i].state == CELL_JSON_DIFF ? "diff|"
@@ -35,8 +35,8 @@ static void put_rows(struct rows_event rows, const struct table_map *map, struct
     uint64_t count, seen = 0;
     int rv;
     UNIT_REQUIRE(map->n <= CELLS_MAX);
-    UNIT_INT(rows_count(&rows, map, &count, NULL), 0);
-    for (; (rv = rows_next(&rows, map, before, after, NULL)) > 0; seen++) {
+    UNIT_INT(rows_count(&rows, map, &count, nullptr), 0);
+    for (; (rv = rows_next(&rows, map, before, after, nullptr)) > 0; seen++) {
         buf_printf(text, "%s.%s %c ", map->db, map->table, "IUD"[rows.kind]);
         put_cells(map, before, text);
         put_cells(map, after, text);
@@ -49,12 +49,12 @@ static void put_rows(struct rows_event rows, const struct table_map *map, struct
     UNIT_TRUE(rows.has_json_diffs || again.len == cur_left(&all));
 
     cut.rows.end--;
-    UNIT_INT(rows_count(&cut, map, &count, NULL), E_MALFORMED);
-    while ((rv = rows_next(&cut, map, before, after, NULL)) > 0) {
+    UNIT_INT(rows_count(&cut, map, &count, nullptr), E_MALFORMED);
+    while ((rv = rows_next(&cut, map, before, after, nullptr)) > 0) {
     }
     UNIT_INT(rv, E_MALFORMED);
     cut = (struct rows_event){.columns = map->n + 1, .in_after = all.p, .rows = all};
-    UNIT_INT(rows_next(&cut, map, before, after, NULL), E_MALFORMED);
+    UNIT_INT(rows_next(&cut, map, before, after, nullptr), E_MALFORMED);
 }
 
 static void recorded_rows_have_their_values(void)
@@ -75,17 +75,18 @@ static void recorded_rows_have_their_values(void)
         struct event_format f;
         struct table_map map = {.n = 0};
         struct rows_event rows;
-        UNIT_REQUIRE(!event_format_read(s->data + EVENT_MAGIC_SIZE, s->events[0].size, &f, NULL));
+        UNIT_REQUIRE(
+            !event_format_read(s->data + EVENT_MAGIC_SIZE, s->events[0].size, &f, nullptr));
         for (const struct sample_event *e = s->events; e < s->events + s->count; e++) {
             if (e->type == EVENT_TABLE_MAP) {
                 table_map_free(&map);
                 struct cur body;
-                UNIT_REQUIRE(!event_body(&f, s->data + e->offset, e->size, &body, NULL));
+                UNIT_REQUIRE(!event_body(&f, s->data + e->offset, e->size, &body, nullptr));
                 UNIT_REQUIRE(!table_map_read_body(f.flavour, (struct span){body.p, cur_left(&body)},
-                                                  &map, NULL));
+                                                  &map, nullptr));
             } else if (event_is_rows((uint8_t)e->type)) {
                 UNIT_REQUIRE(
-                    !rows_event_read(&f, s->data + e->offset, e->size, &unpacked, &rows, NULL));
+                    !rows_event_read(&f, s->data + e->offset, e->size, &unpacked, &rows, nullptr));
                 put_rows(rows, &map, &text);
             }
         }
@@ -119,23 +120,23 @@ static void values_at_the_edges(void)
         {TYPE_INT24, 0, "ffffff", "-1"},
         {TYPE_NEWDECIMAL, 4 | 2 << 8, "7ecd", "-1.50"},
         {TYPE_NEWDECIMAL, 4 | 2 << 8, "7fff", "0.00"},
-        {TYPE_NEWDECIMAL, 4 | 2 << 8, "8064", NULL},
+        {TYPE_NEWDECIMAL, 4 | 2 << 8, "8064", nullptr},
         {TYPE_FLOAT, 4, "cdcccc3d", "0.10000000149011612"},
         {TYPE_TIME2, 2, "7fffffff", "-00:00:00.01"},
-        {TYPE_TIME2, 0, "80003c", NULL},
+        {TYPE_TIME2, 0, "80003c", nullptr},
         {TYPE_TIME, 0, "590a80", "-838:59:59"},
         {TYPE_TIMESTAMP2, 0, "ffffffff", "2106-02-07 06:28:15"},
         {TYPE_TIMESTAMP2, 0, "f4d41f80", "2100-03-01 00:00:00"},
         {TYPE_TIMESTAMP2, 1, "0000000032", "1970-01-01 00:00:00.5"},
-        {TYPE_DATETIME2, 0, "0000000000", NULL},
+        {TYPE_DATETIME2, 0, "0000000000", nullptr},
         {TYPE_JSON, 4, "", "null"},
         {TYPE_JSON, 4, "0b 000000000000f03f", "1.0"},
-        {TYPE_JSON, 4, "0b 000000000000f07f", NULL},
+        {TYPE_JSON, 4, "0b 000000000000f07f", nullptr},
         {TYPE_JSON, 4, "0c 02 1f22", "\"\\u001f\\\"\""},
-        {TYPE_JSON, 4, "0c ffffffffff01", NULL},
-        {TYPE_JSON, 4, "04 03", NULL},
-        {TYPE_JSON, 4, "02 0100 0700 0c0700", NULL}, /* the string is outside of its array */
-        {TYPE_JSON, 4, "02 0100 0700 020000", NULL}, /* the array contains itself */
+        {TYPE_JSON, 4, "0c ffffffffff01", nullptr},
+        {TYPE_JSON, 4, "04 03", nullptr},
+        {TYPE_JSON, 4, "02 0100 0700 0c0700", nullptr}, /* the string is outside of its array */
+        {TYPE_JSON, 4, "02 0100 0700 020000", nullptr}, /* the array contains itself */
     };
     LOCAL_BUF(bytes, TEXT_MAX);
     LOCAL_BUF(text, TEXT_MAX);
@@ -144,7 +145,7 @@ static void values_at_the_edges(void)
         struct table_map_column column = {
             .type = cases[i].type, .size = cases[i].size, .fixed_size = (uint8_t)bytes.len};
         buf_reset(&text);
-        int rv = value_exact(&column, &cell, &text, NULL);
+        int rv = value_exact(&column, &cell, &text, nullptr);
         UNIT_STR(rv == E_MALFORMED ? cases[i].hex : buf_cstr(&text),
                  cases[i].exact ? cases[i].exact : cases[i].hex);
     }
@@ -177,7 +178,7 @@ static int print_nested_arrays(unsigned depth, unsigned width)
         }
     }
     return value_exact(&(struct table_map_column){.type = TYPE_JSON},
-                       &(struct cell){.value = {bytes.data, bytes.len}}, &text, NULL);
+                       &(struct cell){.value = {bytes.data, bytes.len}}, &text, nullptr);
 }
 
 static void hostile_json_ends_soon(void)
@@ -193,12 +194,12 @@ static void compressed_values_are_checked(void)
     LOCAL_BUF(text, TEXT_MAX);
     const struct table_map_column column = {.type = TYPE_BLOB, .is_compressed = true};
     struct cell cell = cell_of("89 0a 4b4c840100", &bytes);
-    UNIT_INT(value_exact(&column, &cell, &text, NULL), 0);
+    UNIT_INT(value_exact(&column, &cell, &text, nullptr), 0);
     UNIT_STR(buf_cstr(&text), "aaaaaaaaaa");
     cell = cell_of("89 0b 4b4c840100", &bytes);
-    UNIT_INT(value_exact(&column, &cell, &text, NULL), E_MALFORMED);
+    UNIT_INT(value_exact(&column, &cell, &text, nullptr), E_MALFORMED);
     cell = cell_of("8c 7fffffff 4b4c840100", &bytes); /* no memory is reserved for that */
-    UNIT_INT(value_exact(&column, &cell, &text, NULL), E_MALFORMED);
+    UNIT_INT(value_exact(&column, &cell, &text, nullptr), E_MALFORMED);
 }
 
 static void shortest_texts_read_back(void)
@@ -217,9 +218,9 @@ static void shortest_texts_read_back(void)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct cell cell = cell_of(cases[i].hex, &bytes);
         buf_reset(&text);
-        UNIT_INT(
-            value_shortest(&(struct table_map_column){.type = cases[i].type}, &cell, &text, NULL),
-            0);
+        UNIT_INT(value_shortest(&(struct table_map_column){.type = cases[i].type}, &cell, &text,
+                                nullptr),
+                 0);
         UNIT_STR(buf_cstr(&text), cases[i].text);
     }
 }

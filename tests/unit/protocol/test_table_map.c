@@ -100,9 +100,10 @@ static int read_map(const struct event_format *f, const uint8_t *event, size_t n
                     struct table_map *map)
 {
     struct cur body;
-    int rv = event_body(f, event, n, &body, NULL);
+    int rv = event_body(f, event, n, &body, nullptr);
     return rv ? rv
-              : table_map_read_body(f->flavour, (struct span){body.p, cur_left(&body)}, map, NULL);
+              : table_map_read_body(f->flavour, (struct span){body.p, cur_left(&body)}, map,
+                                    nullptr);
 }
 
 /* Writes name|type size detail|collation|nullable|key for each column. Writes nothing if the event
@@ -183,7 +184,7 @@ static void events_without_names(void)
         struct event_format f;
         struct table_map map;
         UNIT_REQUIRE(event_format_read(list[i].data + EVENT_MAGIC_SIZE, list[i].events[0].size, &f,
-                                       NULL) == 0);
+                                       nullptr) == 0);
         for (size_t k = 0; k < list[i].count; k++) {
             const struct sample_event *e = &list[i].events[k];
             if (e->type == EVENT_TABLE_MAP) {
@@ -207,7 +208,7 @@ static void compressed_transactions(void)
     for (size_t i = 0; i < count; i++) {
         struct event_format f;
         UNIT_REQUIRE(event_format_read(list[i].data + EVENT_MAGIC_SIZE, list[i].events[0].size, &f,
-                                       NULL) == 0);
+                                       nullptr) == 0);
         for (size_t k = 0; k < list[i].count; k++) {
             const struct sample_event *e = &list[i].events[k];
             struct event_payload payload;
@@ -218,20 +219,20 @@ static void compressed_transactions(void)
             }
             payloads++;
             UNIT_REQUIRE(
-                event_payload_read(&f, list[i].data + e->offset, e->size, &payload, NULL) == 0);
+                event_payload_read(&f, list[i].data + e->offset, e->size, &payload, nullptr) == 0);
             buf_init(&events, payload.size);
-            UNIT_INT(event_payload_unpack(&payload, &events, NULL), 0);
+            UNIT_INT(event_payload_unpack(&payload, &events, nullptr), 0);
             struct cur c = cur_of(events.data, events.len);
             UNIT_TRUE(events.len == payload.size && events.data[4] == EVENT_QUERY);
-            while (cur_left(&c) > 0 && UNIT_INT(event_peek(c.p, cur_left(&c), &h, NULL), 0)) {
+            while (cur_left(&c) > 0 && UNIT_INT(event_peek(c.p, cur_left(&c), &h, nullptr), 0)) {
                 cur_skip(&c, h.size);
             }
             UNIT_TRUE(cur_done(&c));
             buf_init(&small, payload.size - 1);
-            UNIT_INT(event_payload_unpack(&payload, &small, NULL), E_TOOBIG);
+            UNIT_INT(event_payload_unpack(&payload, &small, nullptr), E_TOOBIG);
             payload.n--;
             buf_reset(&events);
-            UNIT_INT(event_payload_unpack(&payload, &events, NULL), E_MALFORMED);
+            UNIT_INT(event_payload_unpack(&payload, &events, nullptr), E_MALFORMED);
             buf_free(&small);
             buf_free(&events);
         }
@@ -254,17 +255,18 @@ static void collations(void)
                  {FLAVOUR_MARIADB, 576, "utf8mb3_croatian_ci"},
                  {FLAVOUR_MARIADB, 1248, "utf8mb4_unicode_nopad_ci"},
                  {FLAVOUR_MARIADB, 2304, "utf8mb4_uca1400_ai_ci"},
-                 {FLAVOUR_MYSQL, 0, NULL},
-                 {FLAVOUR_MYSQL, 17, NULL},
-                 {FLAVOUR_MYSQL, 1248, NULL},
-                 {FLAVOUR_MYSQL, UINT64_MAX, NULL},
-                 {FLAVOUR_MARIADB, 1024, NULL},
-                 {FLAVOUR_MARIADB, 2048 + (5 << 8), NULL},
-                 {FLAVOUR_MARIADB, 2048 + (31 << 3), NULL},
-                 {FLAVOUR_MARIADB, UINT64_MAX, NULL}};
+                 {FLAVOUR_MYSQL, 0, nullptr},
+                 {FLAVOUR_MYSQL, 17, nullptr},
+                 {FLAVOUR_MYSQL, 1248, nullptr},
+                 {FLAVOUR_MYSQL, UINT64_MAX, nullptr},
+                 {FLAVOUR_MARIADB, 1024, nullptr},
+                 {FLAVOUR_MARIADB, 2048 + (5 << 8), nullptr},
+                 {FLAVOUR_MARIADB, 2048 + (31 << 3), nullptr},
+                 {FLAVOUR_MARIADB, UINT64_MAX, nullptr}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char name[COLLATION_NAME_SIZE];
-        UNIT_TRUE(collation_name(cases[i].flavour, cases[i].id, name) == (cases[i].name != NULL));
+        UNIT_TRUE(collation_name(cases[i].flavour, cases[i].id, name) ==
+                  (cases[i].name != nullptr));
         if (cases[i].name) {
             UNIT_STR(name, cases[i].name);
         }

@@ -21,7 +21,7 @@ static int read_xa_tail(const struct sample *s, size_t last, const char version[
     LOCAL_GTIDS(held) = gtid_set_new(FLAVOUR_MYSQL);
     struct tail tail;
     tail_init(&tail, held);
-    int rv = tail_read_file(&tail, file, size, s->events[first].offset, NULL);
+    int rv = tail_read_file(&tail, file, size, s->events[first].offset, nullptr);
     UNIT_TRUE(tail.found);
     tail_free(&tail);
     free(file);

@@ -77,7 +77,7 @@ static void trap_02_an_ack_is_packet_0(void)
 static void trap_06_log_pos_may_be_0(void)
 {
     const struct sample *s = sample_named("mariadb-11.8-all-events/mysql-bin.000001");
-    UNIT_REQUIRE(s != NULL);
+    UNIT_REQUIRE(s != nullptr);
     size_t at = EVENT_MAGIC_SIZE;
     unsigned zero = 0;
     while (at < s->size) {
@@ -193,7 +193,7 @@ static void trap_16_many_things_end_a_transaction(void)
         struct event_format f;
         struct txn t;
         unsigned ends = 0;
-        UNIT_REQUIRE(s != NULL);
+        UNIT_REQUIRE(s != nullptr);
         event_format_init(&f, FLAVOUR_NONE, CHECKSUM_CRC32);
         txn_init(&t);
         for (size_t at = EVENT_MAGIC_SIZE; at < s->size;) {

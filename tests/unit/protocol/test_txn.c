@@ -93,7 +93,7 @@ static void samples_split_into_transactions(void)
         struct txn t;
         size_t begin = 0;
         txn_init(&t);
-        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, NULL), 0);
+        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, nullptr), 0);
         for (size_t k = 0; k < s->count; k++) {
             check_event(s, k, &t, &f, &begin);
         }
@@ -124,22 +124,23 @@ static void sets_grow_into_the_next_files(void)
         const struct sample *s = sample_named(pairs[i][0]), *next = sample_named(pairs[i][1]);
         struct event_format f;
         struct txn t;
-        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, NULL), 0);
+        UNIT_INT(event_format_read(s->data + 4, s->events[0].size, &f, nullptr), 0);
         struct gtid_set *set = gtid_set_new(f.flavour), *then = gtid_set_new(f.flavour);
         txn_init(&t);
         for (size_t k = 0; k < s->count; k++) {
             const uint8_t *event = s->data + s->events[k].offset;
             if (s->events[k].type == EVENT_PREVIOUS_GTIDS || s->events[k].type == EVENT_GTID_LIST) {
-                UNIT_INT(event_gtid_list_read(&f, event, s->events[k].size, set, NULL, NULL), 0);
+                UNIT_INT(event_gtid_list_read(&f, event, s->events[k].size, set, nullptr, nullptr),
+                         0);
             }
-            if (txn_feed(&t, &f, event, s->events[k].size, NULL) == TXN_END &&
+            if (txn_feed(&t, &f, event, s->events[k].size, nullptr) == TXN_END &&
                 t.gtid.flavour != FLAVOUR_NONE) {
                 UNIT_INT(gtid_set_add(set, &t.gtid), 0);
             }
         }
-        UNIT_INT(event_format_read(next->data + 4, next->events[0].size, &f, NULL), 0);
+        UNIT_INT(event_format_read(next->data + 4, next->events[0].size, &f, nullptr), 0);
         const uint8_t *head = next->data + next->events[1].offset;
-        UNIT_INT(event_gtid_list_read(&f, head, next->events[1].size, then, NULL, NULL), 0);
+        UNIT_INT(event_gtid_list_read(&f, head, next->events[1].size, then, nullptr, nullptr), 0);
         if (!UNIT_TRUE(gtid_set_equal(set, then))) {
             printf("# %s\n", s->name);
         }
@@ -284,11 +285,11 @@ static int feed(struct script *s, const char *word)
 
 static void run_from(struct script *s, const char *script)
 {
-    char line[512], *save = NULL;
+    char line[512], *save = nullptr;
     snprintf(line, sizeof line, "%s", script);
-    for (char *word = strtok_r(line, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
+    for (char *word = strtok_r(line, " ", &save); word; word = strtok_r(nullptr, " ", &save)) {
         char *want = strchr(word, '=');
-        UNIT_REQUIRE(want != NULL);
+        UNIT_REQUIRE(want != nullptr);
         *want++ = 0;
         int rc = feed(s, word);
         char got = rc == E_MALFORMED ? 'm' : rc == E_UNSUPPORTED ? 'u' : rc < 0 ? '?' : "bie"[rc];

@@ -283,7 +283,7 @@ static bool tls_pair_open(struct tls_pair *t)
     buf_free(&key);
     t->server = wire_new(MAX);
     t->client = wire_new(MAX);
-    return UNIT_TRUE(t->server_ctx != NULL) && UNIT_TRUE(t->client_ctx != NULL);
+    return UNIT_TRUE(t->server_ctx != nullptr) && UNIT_TRUE(t->client_ctx != nullptr);
 }
 
 static void tls_pair_close(struct tls_pair *t)
@@ -321,13 +321,13 @@ static int tls_begin(struct tls_pair *t, size_t piece, struct errmsg *em)
 static int shake_hands(struct tls_ctx *client_ctx, struct tls_ctx *server_ctx)
 {
     struct errmsg em = {""};
-    struct tls *client = tls_client_new(client_ctx, NULL, &em),
+    struct tls *client = tls_client_new(client_ctx, nullptr, &em),
                *server = tls_server_new(server_ctx, &em);
     struct buf to_server, to_client, plain;
     buf_init(&to_server, MAX);
     buf_init(&to_client, MAX);
     buf_init(&plain, MAX);
-    int rv = tls_feed(client, NULL, 0, &plain, &to_server, &em);
+    int rv = tls_feed(client, nullptr, 0, &plain, &to_server, &em);
     for (int i = 0; i < 4 && !rv; i++) {
         rv = tls_feed(server, to_server.data, to_server.len, &plain, &to_client, &em);
         buf_reset(&to_server);
@@ -385,7 +385,7 @@ static void tls_carries_packets(size_t piece)
     wire_put(t.server, data, n);
     struct buf *out = wire_output(t.server);
     UNIT_TRUE(out->len > n);
-    UNIT_TRUE(memmem(out->data, out->len, data + 1000, 64) == NULL);
+    UNIT_TRUE(memmem(out->data, out->len, data + 1000, 64) == nullptr);
     UNIT_INT(move(t.server, t.client, piece ? piece : 50000, &em), 0);
     UNIT_INT(wire_next(t.client, &p, &em), 1);
     UNIT_REQUIRE(p.len == n);
@@ -443,10 +443,10 @@ static void tls_texts_are_checked(void)
     struct tls_files junk = {.cert = "junk", .key = "junk"};
     struct tls_files half = {.cert = "junk"};
     struct tls_files no_ca = {.ca = "junk"};
-    UNIT_TRUE(tls_server_ctx(&junk, &em) == NULL);
-    UNIT_TRUE(strstr(em.text, "certificate") != NULL);
-    UNIT_TRUE(tls_client_ctx(TLS_REQUIRED, &half, &em) == NULL);
-    UNIT_TRUE(tls_client_ctx(TLS_VERIFY_CA, &no_ca, &em) == NULL);
+    UNIT_TRUE(tls_server_ctx(&junk, &em) == nullptr);
+    UNIT_TRUE(strstr(em.text, "certificate") != nullptr);
+    UNIT_TRUE(tls_client_ctx(TLS_REQUIRED, &half, &em) == nullptr);
+    UNIT_TRUE(tls_client_ctx(TLS_VERIFY_CA, &no_ca, &em) == nullptr);
     enum tls_mode mode;
     UNIT_INT(tls_mode_parse("Verify-Identity", &mode), 0);
     UNIT_INT(mode, TLS_VERIFY_IDENTITY);

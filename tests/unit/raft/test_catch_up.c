@@ -21,7 +21,7 @@ static void propose_noop(struct env_msg *msg)
     LOCAL_BUF(b, ENTRY_MAX);
     entry_noop(&b);
     if (leader) {
-        cluster_propose(leader->cluster, &b, NULL, NULL);
+        cluster_propose(leader->cluster, &b, nullptr, nullptr);
     }
     mem_free(msg);
 }
@@ -43,7 +43,7 @@ static void write_on(void *arg)
 
 static bool somebody_leads(struct world *world)
 {
-    return world_leader(world) != NULL;
+    return world_leader(world) != nullptr;
 }
 
 static void begin_level(void)
@@ -68,14 +68,14 @@ static void begin(void)
     sim_crash(away->host, SIM_KILL);
     sim_host_distance(away->host, 30 * ENV_MS);
     longest_log = 0;
-    write_on(NULL);
+    write_on(nullptr);
     world_run(&w, ENV_S);
 }
 
 /* The writes must have ended before the nodes are freed. */
 static void end(void)
 {
-    leader = NULL;
+    leader = nullptr;
     world_run(&w, 2 * ENTRY_MS * ENV_MS);
     world_free(&w);
 }
@@ -134,7 +134,8 @@ static void a_member_is_stopped_while_it_installs(void)
     sim_delay_disk(away->host, 5 * ENV_MS);
     world_node_start(&w, away->number);
     UNIT_REQUIRE(world_until(&w, is_installing, 10 * ENV_S));
-    rio_set_store(away->cluster->rio, NULL); /* as cluster_close does, if the rest of it is slow */
+    rio_set_store(away->cluster->rio,
+                  nullptr); /* as cluster_close does, if the rest of it is slow */
     world_run(&w, 300 * ENV_MS);
     sim_stop(away->host);
     UNIT_TRUE(world_until(&w, has_ended, 10 * ENV_S));

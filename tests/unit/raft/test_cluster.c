@@ -182,8 +182,8 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
     struct cluster_options o = options_of(env);
     struct errmsg em;
     struct life *life = mem_new(sizeof *life);
-    (void)env_mkdir(env, "/d", NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     *life = (struct life){.rig = rig, .process = process};
     rig->restarts++;
     env_timer_open(env, &life->cut, cut_it);
@@ -215,7 +215,7 @@ static void rig_stop(struct sim_process *process, void *arg)
     struct life *life = sim_process_get(process);
     (void)arg;
     if (life) {
-        sim_process_set(process, NULL);
+        sim_process_set(process, nullptr);
         env_timer_close(&life->cut);
         if (life->rig->reads_at_stop) {
             cluster_read(life->cluster, read_done, life->rig);
@@ -274,7 +274,7 @@ static void survives_crashes_at_any_file_call(void)
                "\xfe"
                "bin",
                4);
-        sim_on_failure(rig.sim, failure, NULL);
+        sim_on_failure(rig.sim, failure, nullptr);
         rig.host = sim_host_new(rig.sim, "a");
         for (unsigned i = 0; i < CRASHES && !sim_failed(rig.sim); i++) {
             rig.left = ENTRIES;
@@ -309,7 +309,7 @@ static void log_stays_small(void)
            "\xfe"
            "bin",
            4);
-    sim_on_failure(rig.sim, failure, NULL);
+    sim_on_failure(rig.sim, failure, nullptr);
     rig.host = sim_host_new(rig.sim, "a");
     for (unsigned i = 0; i < 3; i++) {
         rig.left = 400;
@@ -330,7 +330,7 @@ static void a_stop_cancels_a_waiting_read(void)
                       .history = mem_new(BYTES_MAX),
                       .left = 3,
                       .reads_at_stop = true};
-    sim_on_failure(rig.sim, failure, NULL);
+    sim_on_failure(rig.sim, failure, nullptr);
     rig.host = sim_host_new(rig.sim, "a");
     run(&rig);
     UNIT_INT(rig.read_status, E_CANCELED);
@@ -349,7 +349,7 @@ static bool manifest_is_whole(struct cluster *c)
 {
     const struct snapshot *s = rio_snapshot(c->rio);
     struct state *state;
-    struct cur cur = cur_of(s ? s->data.data : NULL, s ? s->data.len : 0);
+    struct cur cur = cur_of(s ? s->data.data : nullptr, s ? s->data.len : 0);
     if (!s || state_decode(&cur, &state)) {
         return false;
     }
@@ -370,7 +370,7 @@ static void a_manifest_does_not_name_what_was_cut(void)
                           .left = 1,
                           .torn = true,
                           .cut_after = i * ENV_S};
-        sim_on_failure(rig.sim, failure, NULL);
+        sim_on_failure(rig.sim, failure, nullptr);
         rig.host = sim_host_new(rig.sim, "a");
         rig.alive = true;
         sim_start(rig.host, &program, &rig);

@@ -28,7 +28,7 @@ static bool operator_is_done(struct world *world)
 
 static size_t leader(void)
 {
-    UNIT_REQUIRE(world_leader(&w) != NULL);
+    UNIT_REQUIRE(world_leader(&w) != nullptr);
     return world_leader(&w)->number;
 }
 
@@ -38,7 +38,7 @@ static void begin(void)
         .nodes = NODES, .flavour = FLAVOUR_MYSQL, .calm = true, .sick = true};
     failures = 0;
     world_make(&w, unit_seed(), &options);
-    sim_on_failure(w.sim, note_failure, NULL);
+    sim_on_failure(w.sim, note_failure, nullptr);
     source_sim_start(w.source);
     for (size_t i = 0; i < NODES; i++) {
         world_node_start(&w, i);
@@ -84,7 +84,7 @@ static void demote(struct cluster *c, uint64_t id)
     LOCAL_BUF(entry, ENTRY_MAX);
     entry_put_member(&entry,
                      &(struct entry_member){.verb = MEMBER_PLAN, .id = id, .goal = MEMBER_STANDBY});
-    cluster_propose(c, &entry, NULL, NULL);
+    cluster_propose(c, &entry, nullptr, nullptr);
 }
 
 static void order_run(struct env_msg *msg)

@@ -42,7 +42,7 @@ static void node_start(struct sim_process *process, struct env *env, void *arg)
         snprintf(o.initial[i].address, sizeof o.initial[i].address, "n%u:1", i + 1);
     }
     node->process = process;
-    (void)env_mkdir(env, "/d", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
     if (cluster_open(&o, &handler, node, &node->cluster, &em)) {
         env_fatal(env, "cluster_open: %s", em.text);
     }
@@ -71,7 +71,7 @@ static uint64_t pause_ms(uint64_t seed, uint64_t distance_ms)
     static const struct sim_program program = {.start = node_start, .stop = node_stop};
     static const char *const names[NODES] = {"n1", "n2", "n3"};
     struct sim *sim = sim_new(seed);
-    struct node nodes[NODES], *leader = NULL, *others[NODES];
+    struct node nodes[NODES], *leader = nullptr, *others[NODES];
     size_t n = 0;
     for (unsigned i = 0; i < NODES; i++) {
         nodes[i] = (struct node){.id = i + 1, .host = sim_host_new(sim, names[i])};

@@ -176,7 +176,7 @@ static void log_change(uint64_t index, uint64_t term, unsigned n)
 static void log_commands(uint64_t from, uint64_t to, uint64_t term)
 {
     for (uint64_t i = from; i <= to; i++) {
-        rio_log_append(&rio, i, term, RAFT_COMMAND, NULL, 0);
+        rio_log_append(&rio, i, term, RAFT_COMMAND, nullptr, 0);
     }
     rio.next_index = to + 1;
 }
@@ -256,7 +256,7 @@ static struct cluster *cluster_of_one(void)
     c->state = state_new();
     c->core = core_new();
     c->rio = &rio;
-    cluster_address_open(c, &(struct env_addr){.port = 0}, NULL);
+    cluster_address_open(c, &(struct env_addr){.port = 0}, nullptr);
     snprintf(c->formation.cluster, sizeof c->formation.cluster, "c1");
     raft_configuration_init(&c->core->raft.configuration);
     UNIT_INT(
@@ -415,7 +415,7 @@ static void a_replaced_directory_is_not_taken_in_again(void)
     UNIT_INT(ask(c, 1, "c1", text, sizeof text), JOIN_NO);
     UNIT_TRUE(
         strstr(text, "node 5 was replaced: this data directory no longer belongs to cluster c1") !=
-        NULL);
+        nullptr);
     UNIT_INT(ask(c, 0, "", text, sizeof text), JOIN_WAIT); /* the new, empty data directory */
     UNIT_INT(ask(c, 2, "c1", text, sizeof text), JOIN_WAIT);
     cluster_end(c);
@@ -432,7 +432,7 @@ static void no_directory_is_planned_that_gets_no_counter(void)
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), 0);
     c->state->members.counter = INCARNATION_COUNTER_MAX;
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), E_TOOBIG);
-    UNIT_TRUE(strstr(em.text, "all its 65535 incarnations") != NULL);
+    UNIT_TRUE(strstr(em.text, "all its 65535 incarnations") != nullptr);
     c->leading = false;
     cluster_end(c);
 }
@@ -473,7 +473,7 @@ static void the_last_voter_that_stays_cannot_leave(void)
     c->state->members.plans[0] = (struct member_plan){.id = 1, .goal = MEMBER_GONE};
     c->state->members.n_plans = 1;
     UNIT_INT(cluster_plan_member(c, &wish, &plan, &em), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "node 11 is the last voter") != NULL);
+    UNIT_TRUE(strstr(em.text, "node 11 is the last voter") != nullptr);
     cluster_end(c);
 }
 
@@ -513,7 +513,7 @@ static void refuse_node_5(void *arg)
 
 static void name_too_many_members(void *arg)
 {
-    net_members(arg, NULL, FORMATION_MEMBERS_MAX + 1);
+    net_members(arg, nullptr, FORMATION_MEMBERS_MAX + 1);
 }
 
 static void a_broken_precondition_ends_the_process(void)

@@ -165,7 +165,7 @@ static void prepare_in(struct env *env, const char *dir, const struct variation 
             .id = i + 1, .incarnation = i + 1 == SELF ? RANDOM_PART : 0x101 + i};
         snprintf(members[i].address, sizeof members[i].address, "10.0.0.%u:4307", (unsigned)i + 1);
     }
-    UNIT_REQUIRE(rio_open(env, raft, &no_handler, NULL, &rio, &em) == 0);
+    UNIT_REQUIRE(rio_open(env, raft, &no_handler, nullptr, &rio, &em) == 0);
     UNIT_REQUIRE(rio_resume(rio, &em) == 0);
     UNIT_REQUIRE(formation_open(env, raft, SELF, RANDOM_PART, members, 3, &f, &em) == 0);
     if (v->phase != FORMATION_EMPTY) {
@@ -284,14 +284,14 @@ static void run_command(const char *const *command)
 
 static void remove_dir(char *dir)
 {
-    run_command((const char *const[]){"rm", "-rf", dir, NULL});
+    run_command((const char *const[]){"rm", "-rf", dir, nullptr});
     mem_free(dir);
 }
 
 static char *copy_of(const char *dir)
 {
     char *copy = mem_printf("%s/%u", unit_tmpdir(), ++dirs);
-    run_command((const char *const[]){"cp", "-a", "--sparse=always", dir, copy, NULL});
+    run_command((const char *const[]){"cp", "-a", "--sparse=always", dir, copy, nullptr});
     return copy;
 }
 
@@ -366,7 +366,7 @@ static void refused(const struct variation *v, int want, const char *text)
     struct env *env = test_env_new(1);
     int rv = recover_open(env, dir, SELF, RANDOM_PART, &r, &em);
     UNIT_INT(rv, want);
-    if (!UNIT_TRUE(strstr(em.text, text) != NULL)) {
+    if (!UNIT_TRUE(strstr(em.text, text) != nullptr)) {
         printf("# expected '%s', got '%s'\n", text, em.text);
     }
     if (!rv || rv == E_INVALID) {
@@ -434,7 +434,7 @@ static void sim_prepares(const struct sim_life *life, void *arg)
 {
     struct variation v = {};
     (void)arg;
-    UNIT_INT(env_make_dir(life->env, "/", "d", NULL), 0);
+    UNIT_INT(env_make_dir(life->env, "/", "d", nullptr), 0);
     prepare_in(life->env, SIM_DIR, &v);
 }
 
@@ -475,9 +475,9 @@ static enum found crash_twice(uint64_t seed, uint64_t call, uint64_t again, enum
     struct sim_host *host = sim_host_new(sim, "a");
     enum found found = FOUND_WRONG;
     bool second = true;
-    sim_on_failure(sim, failure, NULL);
+    sim_on_failure(sim, failure, nullptr);
     *through = false;
-    (void)sim_life(host, sim_prepares, NULL);
+    (void)sim_life(host, sim_prepares, nullptr);
     sim_crash_after(host, call, kind);
     (void)sim_life(host, sim_forces, through);
     sim_crash_after(host, again, kind);
@@ -600,7 +600,7 @@ static int run_on(const char *dir, bool yes, char text[TEXT_MAX])
 
 static void says(const char *text, const char *what)
 {
-    if (!UNIT_TRUE(strstr(text, what) != NULL)) {
+    if (!UNIT_TRUE(strstr(text, what) != nullptr)) {
         printf("# '%s' is missing in:\n%s\n", what, text);
     }
 }

@@ -28,7 +28,7 @@ static void failed(void *arg, const char *text)
 
 static bool somebody_leads(struct world *world)
 {
-    return world_leader(world) != NULL;
+    return world_leader(world) != nullptr;
 }
 
 static void begin(void)
@@ -36,7 +36,7 @@ static void begin(void)
     struct world_options options = {.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true};
     failures = 0;
     world_make(&w, SEED + (unit_seed() + more) % 16, &options);
-    sim_on_failure(w.sim, failed, NULL);
+    sim_on_failure(w.sim, failed, nullptr);
     source_sim_start(w.source);
     for (unsigned i = 0; i < 3; i++) {
         world_node_start(&w, i);
@@ -44,7 +44,7 @@ static void begin(void)
     UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
     world_run(&w, 2 * ENV_S);
     leader = world_leader(&w);
-    UNIT_REQUIRE(leader != NULL);
+    UNIT_REQUIRE(leader != nullptr);
 }
 
 static void end(void)
@@ -204,7 +204,7 @@ static uint64_t ask(const char *statement)
 {
     answers = 0;
     snprintf(w.move, sizeof w.move, "%s", statement);
-    admin_sim_watch(w.mover, answered, NULL);
+    admin_sim_watch(w.mover, answered, nullptr);
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, leader->host);
     admin_sim_start(w.mover);

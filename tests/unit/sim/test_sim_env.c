@@ -119,8 +119,8 @@ static void note_run(struct env_msg *msg)
     }
     if (note->write) {
         struct env_file *file;
-        if (env_open(note->env, "/slow", ENV_WRITE | ENV_CREATE, &file, NULL) == 0) {
-            env_sync(file, NULL);
+        if (env_open(note->env, "/slow", ENV_WRITE | ENV_CREATE, &file, nullptr) == 0) {
+            env_sync(file, nullptr);
             env_close(file);
         }
     }
@@ -151,7 +151,7 @@ static void post_all(struct small *s, struct env *env)
     UNIT_UINT(notes_next, 0); /* a message never arrives inside the call */
     if (s->n) {
         env_join(s->child);
-        s->child = NULL;
+        s->child = nullptr;
         UNIT_UINT(notes_next, NOTES);
     }
 }
@@ -161,7 +161,7 @@ static void join_child(struct small *s, struct env *env)
     (void)env;
     if (s->child) {
         env_join(s->child);
-        s->child = NULL;
+        s->child = nullptr;
     }
 }
 
@@ -250,16 +250,16 @@ static void write_file(struct small *s, struct env *env, int flags, uint8_t fill
 {
     struct env_file *file;
     memset(block, fill, sizeof block);
-    s->rv = env_open(env, "/f", flags | ENV_WRITE, &file, NULL);
+    s->rv = env_open(env, "/f", flags | ENV_WRITE, &file, nullptr);
     if (!s->rv) {
-        s->rv = env_pwrite(file, block, sizeof block, 0, NULL);
+        s->rv = env_pwrite(file, block, sizeof block, 0, nullptr);
         if (sync && !s->rv) {
-            s->rv = env_sync(file, NULL);
+            s->rv = env_sync(file, nullptr);
         }
         env_close(file);
     }
     if (sync_dir && !s->rv) {
-        s->rv = env_sync_dir(env, "/", NULL);
+        s->rv = env_sync_dir(env, "/", nullptr);
     }
 }
 
@@ -354,12 +354,12 @@ static void power_loss_takes_what_was_not_synced(void)
 
 static void replace_it(struct small *s, struct env *env)
 {
-    s->rv = env_replace_file(env, "/", "f", "new and longer", 14, NULL);
+    s->rv = env_replace_file(env, "/", "f", "new and longer", 14, nullptr);
 }
 
 static void replace_first(struct small *s, struct env *env)
 {
-    s->rv = env_replace_file(env, "/", "f", "old", 3, NULL);
+    s->rv = env_replace_file(env, "/", "f", "old", 3, nullptr);
 }
 
 /* After a crash inside any of its file calls, the file has either the old or the new content, and
@@ -401,11 +401,11 @@ static void replaced_file_is_whole_after_any_crash(void)
 static void replace_without_sync(struct small *s, struct env *env)
 {
     struct env_file *file;
-    s->rv = env_open(env, "/f.tmp", ENV_WRITE | ENV_CREATE, &file, NULL);
-    env_pwrite(file, "new and longer", 14, 0, NULL);
+    s->rv = env_open(env, "/f.tmp", ENV_WRITE | ENV_CREATE, &file, nullptr);
+    env_pwrite(file, "new and longer", 14, 0, nullptr);
     env_close(file);
-    env_rename(env, "/f.tmp", "/f", NULL);
-    env_sync_dir(env, "/", NULL);
+    env_rename(env, "/f.tmp", "/f", nullptr);
+    env_sync_dir(env, "/", nullptr);
 }
 
 static void rename_without_sync_can_lose_the_content(void)
@@ -430,15 +430,15 @@ static void rename_without_sync_can_lose_the_content(void)
 static void move(struct small *s, struct env *env)
 {
     struct env_file *file;
-    UNIT_INT(env_mkdir(env, "/from", NULL) | env_mkdir(env, "/to", NULL) |
-                 env_sync_dir(env, "/", NULL),
+    UNIT_INT(env_mkdir(env, "/from", nullptr) | env_mkdir(env, "/to", nullptr) |
+                 env_sync_dir(env, "/", nullptr),
              0);
-    UNIT_INT(env_open(env, "/from/f", ENV_WRITE | ENV_CREATE, &file, NULL), 0);
+    UNIT_INT(env_open(env, "/from/f", ENV_WRITE | ENV_CREATE, &file, nullptr), 0);
     env_close(file);
-    UNIT_INT(env_sync_dir(env, "/from", NULL), 0);
-    s->rv = env_rename(env, "/from/f", "/to/f", NULL);
+    UNIT_INT(env_sync_dir(env, "/from", nullptr), 0);
+    s->rv = env_rename(env, "/from/f", "/to/f", nullptr);
     if (s->n) {
-        UNIT_INT(env_sync_dir(env, s->n % 2 ? "/from" : "/to", NULL), 0);
+        UNIT_INT(env_sync_dir(env, s->n % 2 ? "/from" : "/to", nullptr), 0);
     }
 }
 
@@ -523,10 +523,10 @@ static void sync_twice(struct small *s, struct env *env)
 {
     struct env_file *file;
     memset(block, 'n', sizeof block);
-    UNIT_INT(env_open(env, "/f", ENV_WRITE, &file, NULL), 0);
-    UNIT_INT(env_pwrite(file, block, sizeof block, 0, NULL), 0);
-    s->rv = env_sync(file, NULL);
-    UNIT_INT(env_sync(file, NULL), 0);
+    UNIT_INT(env_open(env, "/f", ENV_WRITE, &file, nullptr), 0);
+    UNIT_INT(env_pwrite(file, block, sizeof block, 0, nullptr), 0);
+    s->rv = env_sync(file, nullptr);
+    UNIT_INT(env_sync(file, nullptr), 0);
     env_close(file);
 }
 
@@ -556,7 +556,7 @@ static void fail_writes(struct small *s, struct env *env)
     UNIT_INT(env_open(env, "/f", ENV_WRITE | ENV_CREATE, &file, &em), 0);
     UNIT_INT(env_pwrite(file, "a", 1, 0, &em), 0);
     UNIT_INT(env_pwrite(file, "b", 1, 1, &em), E_NOSPACE);
-    UNIT_TRUE(strstr(em.text, "/f") != NULL);
+    UNIT_TRUE(strstr(em.text, "/f") != nullptr);
     UNIT_INT(env_pwrite(file, "b", 1, 1, &em), s->n ? E_NOSPACE : 0);
     env_close(file);
 }
@@ -578,9 +578,9 @@ static void planted_faults_hit_the_nth_call(void)
 
 static void die(struct small *s, struct env *env)
 {
-    s->file = NULL;
-    env_open(env, "/log", ENV_WRITE | ENV_CREATE, &s->file, NULL);
-    env_pwrite(s->file, "x", 1, 0, NULL);
+    s->file = nullptr;
+    env_open(env, "/log", ENV_WRITE | ENV_CREATE, &s->file, nullptr);
+    env_pwrite(s->file, "x", 1, 0, nullptr);
     if (s->n++ == 0) {
         env_fatal(env, "no reason at all: %d", 7);
     }
@@ -599,7 +599,7 @@ static void fatal_ends_the_process_alone(void)
     struct sim_host *host = sim_host_new(sim, "a");
     run_body(&s, host, die);
     UNIT_TRUE(s.gone && s.crashed);
-    UNIT_TRUE(sim_host_process(host) == NULL);
+    UNIT_TRUE(sim_host_process(host) == nullptr);
     UNIT_UINT(s.stops, 0);
     run_body(&s, host, die);
     UNIT_TRUE(s.gone && !s.crashed);
@@ -612,9 +612,9 @@ static void ghost_writes(struct small *s, struct env *env)
 {
     s->rv = 0;
     for (int i = 0; i < 5; i++) { /* it is killed inside the first of these */
-        s->rv |= env_replace_file(env, "/", i % 2 ? "odd" : "even", "data", 4, NULL);
+        s->rv |= env_replace_file(env, "/", i % 2 ? "odd" : "even", "data", 4, nullptr);
     }
-    s->n = sim_host_process(s->host) == NULL;
+    s->n = sim_host_process(s->host) == nullptr;
 }
 
 static void nobody_sees_what_a_ghost_does(void)

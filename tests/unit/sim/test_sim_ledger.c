@@ -31,7 +31,7 @@ static void start(struct sim_process *process, struct env *env, void *arg)
 {
     struct written *w = arg;
     struct wal_record records[RECORDS_MAX];
-    struct wal *wal = NULL;
+    struct wal *wal = nullptr;
     struct wal_found found;
     struct errmsg em = {""};
     UNIT_INT(env_make_dir(env, "/", "data", &em), 0);
@@ -74,7 +74,7 @@ static void a_record_may_end_in_zeros(void)
     for (size_t i = 0; i < sizeof logs / sizeof *logs; i++) {
         struct sim *sim = sim_new(unit_seed());
         struct sim_host *host = sim_host_new(sim, "node");
-        struct ledger *ledger = ledger_new(sim, &host, 1, NULL);
+        struct ledger *ledger = ledger_new(sim, &host, 1, nullptr);
         for (unsigned starts = 0; starts < 2; starts++) {
             sim_start(host, &program, &logs[i]);
             sim_run(sim, 100 * ENV_S);
@@ -104,7 +104,7 @@ static void what_a_disk_had_that_was_given_up_counts(void)
     for (size_t i = 0; i < NODES; i++) {
         hosts[i] = sim_host_new(sim, names[i]);
     }
-    struct ledger *ledger = ledger_new(sim, hosts, NODES, NULL);
+    struct ledger *ledger = ledger_new(sim, hosts, NODES, nullptr);
     sim_start(hosts[0], &program, &first);
     sim_run(sim, 100 * ENV_S);
     ledger_started(ledger, 0);

@@ -79,7 +79,7 @@ static void session_end(struct session *s)
 static void echo_closed(void *owner, int code, const char *why)
 {
     struct session *s = owner;
-    UNIT_TRUE(why != NULL);
+    UNIT_TRUE(why != nullptr);
     s->server->closed++;
     s->server->closed_code = code;
     session_end(s);
@@ -148,7 +148,7 @@ static void server_stop(struct sim_process *process, void *arg)
     sim_exit(process);
 }
 
-static const struct sim_program server_program = {server_start, server_stop, NULL};
+static const struct sim_program server_program = {server_start, server_stop, nullptr};
 
 /* ---- a client ---- */
 
@@ -217,7 +217,7 @@ static void client_drained(void *owner)
 static void client_closed(void *owner, int code, const char *why)
 {
     struct client *c = owner;
-    UNIT_TRUE(why != NULL);
+    UNIT_TRUE(why != nullptr);
     c->closed++;
     c->code = code;
 }
@@ -244,7 +244,7 @@ static void client_start(struct sim_process *process, struct env *env, void *arg
     c->sent = c->got = 0;
     c->connected = c->closed = 0;
     env_timer_open(env, &c->timer, client_resume);
-    UNIT_INT(env_addr_parse(c->target, 3306, &addr, NULL), 0);
+    UNIT_INT(env_addr_parse(c->target, 3306, &addr, nullptr), 0);
     UNIT_INT(env_connect(env, &addr, &client_handler, c, &c->stream), 0);
 }
 
@@ -252,12 +252,12 @@ static void client_stop(struct sim_process *process, void *arg)
 {
     struct client *c = arg;
     env_stream_close(c->stream);
-    c->stream = NULL;
+    c->stream = nullptr;
     env_timer_close(&c->timer);
     sim_exit(process);
 }
 
-static const struct sim_program client_program = {client_start, client_stop, NULL};
+static const struct sim_program client_program = {client_start, client_stop, nullptr};
 
 /* ---- two hosts ---- */
 

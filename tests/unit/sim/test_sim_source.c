@@ -293,7 +293,7 @@ static void wrong_bytes_are_noticed(void)
     replica_sim_start(w->replica);
     sim_run(w->sim, 2 * ENV_S);
     /* because of the checksum */
-    UNIT_TRUE(w->failures > 0 && strstr(w->failure, "cannot be read") != NULL);
+    UNIT_TRUE(w->failures > 0 && strstr(w->failure, "cannot be read") != nullptr);
     world_free(w);
 }
 
@@ -322,7 +322,7 @@ static void gaps_and_duplicates_are_noticed(void)
         h->txns[i] = saved;
         sim_run(w->sim, ENV_S / 10);
         UNIT_TRUE(w->failures > 0);
-        UNIT_TRUE(strstr(w->failure, duplicate ? "duplicate" : "gap") != NULL);
+        UNIT_TRUE(strstr(w->failure, duplicate ? "duplicate" : "gap") != nullptr);
         world_free(w);
     }
 }

@@ -35,7 +35,7 @@ static int read_state(struct binlog *b, const struct event_format *format,
     if (h->type == EVENT_PREVIOUS_GTIDS || h->type == EVENT_GTID_LIST) {
         b->state_before = gtid_set_new(h->type == EVENT_GTID_LIST ? FLAVOUR_MARIADB
                                                                   : FLAVOUR_MYSQL);
-        return event_gtid_list_read(format, event, h->size, b->state_before, NULL, NULL);
+        return event_gtid_list_read(format, event, h->size, b->state_before, nullptr, nullptr);
     }
     return 0;
 }
@@ -89,7 +89,7 @@ static void strip(struct binlog *b)
     memcpy(bytes, b->bytes, n);
     for (size_t at = n, size; at < b->n; at += size) {
         struct event_header h = {.size = 0};
-        UNIT_REQUIRE(event_peek(b->bytes + at, b->n - at, &h, NULL) == 0);
+        UNIT_REQUIRE(event_peek(b->bytes + at, b->n - at, &h, nullptr) == 0);
         bool format = h.type == EVENT_FORMAT_DESCRIPTION;
         size = h.size;
         /* A file without checksums stays as it is. */
@@ -128,7 +128,7 @@ static struct binlog *load_one(const char *dir, const char *name, bool bare)
     if (!ok) {
         fprintf(stderr, "%s: %s\n", path, em.text);
         binlog_free(b);
-        b = NULL;
+        b = nullptr;
     }
     mem_free(path);
     return b;
@@ -219,7 +219,7 @@ struct store_txns binlog_txns(const struct binlog *b, uint64_t from, uint64_t to
     for (end = first; end < b->n_txns && b->txns[end].end <= to;) {
         end++;
     }
-    const struct store_txn *at = b->n_txns ? &b->txns[first] : NULL;
+    const struct store_txn *at = b->n_txns ? &b->txns[first] : nullptr;
     return (struct store_txns){.list = cur_of(at, (end - first) * sizeof *b->txns),
                                .next = next_txn};
 }
@@ -236,14 +236,14 @@ char *binlog_dir(const char *name)
 
 struct store *binlog_store(struct env *loop, const char *dir)
 {
-    return binlog_store_with(loop, dir, NULL);
+    return binlog_store_with(loop, dir, nullptr);
 }
 
 struct store *binlog_store_with(struct env *loop, const char *dir,
                                 const struct store_options *options)
 {
     struct errmsg em = {""};
-    struct store *store = NULL;
+    struct store *store = nullptr;
     int rv = store_open(loop, dir, options, &store, &em);
     if (rv) {
         fprintf(stderr, "store_open: %s\n", em.text);
@@ -273,8 +273,8 @@ void binlog_put(struct store *store, const struct binlog *b, uint64_t era, size_
     for (uint64_t at = STORE_MAGIC; at < b->n;) {
         size_t n = b->n - at < piece ? b->n - at : piece;
         struct store_txns txns = binlog_txns(b, at, at + n);
-        store_write(store, ++*index, at, b->bytes + at, n, binlog_boundary(b, at + n), &txns, NULL,
-                    NULL);
+        store_write(store, ++*index, at, b->bytes + at, n, binlog_boundary(b, at + n), &txns,
+                    nullptr, nullptr);
         at += n;
     }
 }
@@ -287,7 +287,7 @@ bool binlog_read(struct env *env, struct buf *out, const char *fmt, ...)
     vsnprintf(path, sizeof path, fmt, ap);
     va_end(ap);
     buf_init(out, 1 << 30);
-    return env_read_file(env, path, out, NULL) == 0;
+    return env_read_file(env, path, out, nullptr) == 0;
 }
 
 bool binlog_is_there(struct env *env, const char *dir, const char *path)

@@ -254,7 +254,7 @@ static int dir_list(struct env *env, const char *path, void (*entry)(void *, con
     if (rv) {
         return rv;
     }
-    int n = scandir(path, &found, NULL, alphasort);
+    int n = scandir(path, &found, nullptr, alphasort);
     if (n < 0) {
         return err_errno(em, errno, "%s", path);
     }
@@ -305,7 +305,7 @@ static void world_fatal(struct env *env, const char *line)
 static void env_post_msg(struct env *to, struct env_msg *msg)
 {
     struct test_env *t = to->impl;
-    msg->next = NULL;
+    msg->next = nullptr;
     *t->tail = msg;
     t->tail = &msg->next;
 }
@@ -459,11 +459,11 @@ bool test_env_step(struct env *root)
             ready[n++] = t;
         }
     }
-    struct timer *due = NULL;
+    struct timer *due = nullptr;
     for (struct timer *t = w->timers; t && !due; t = t->next) {
-        due = t->runs ? t : NULL;
+        due = t->runs ? t : nullptr;
     }
-    size_t pick = n || due ? next_random(w) % (n + (due != NULL)) : 0;
+    size_t pick = n || due ? next_random(w) % (n + (due != nullptr)) : 0;
     if (pick < n) {
         run_one(ready[pick]);
     } else if (due) {

@@ -29,10 +29,11 @@ bool lives_put(struct telling *t, const struct binlog *b, uint64_t era, uint64_t
     n = n < b->n - t->at ? n : b->n - t->at;
     uint64_t boundary = binlog_boundary(b, t->at + n);
     struct store_txns txns = binlog_txns(b, t->at, t->at + n);
-    store_write(t->store, ++t->index, t->at, b->bytes + t->at, n, boundary, &txns, NULL, NULL);
+    store_write(t->store, ++t->index, t->at, b->bytes + t->at, n, boundary, &txns, nullptr,
+                nullptr);
     t->at += n;
     if (t->round % 4 == 0) {
-        store_checkpoint(t->store, t->index, NULL, NULL);
+        store_checkpoint(t->store, t->index, nullptr, nullptr);
     }
     if (t->at > boundary && t->round % 3 == 0) {
         store_cut(t->store, ++t->index, boundary);

@@ -114,8 +114,8 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
     *life = (struct life){.rig = rig, .process = process, .telling = {.loop = env, .dir = DIR}};
     sim_process_set(process, life);
     env_timer_open(env, &life->pause, go_on);
-    (void)env_mkdir(env, DIR, NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, DIR, nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     if (rig->looks) {
         check_files(process, env, rig);
         return;
@@ -127,7 +127,7 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
         return;
     }
     if (rv) {
-        *store = NULL;
+        *store = nullptr;
         fail(life, em.text);
     } else {
         opened(life);

@@ -111,8 +111,8 @@ static void set_up(enum flavour flavour, size_t lost, size_t found)
                 (struct filelist_kept){.n = FILES});
     test_env_run(w.loop);
     w.cache_dir = mem_printf("%s/" CACHE_DIR, w.node.dir);
-    UNIT_TRUE(!env_make_dir(w.loop, w.node.dir, CACHE_DIR, NULL));
-    UNIT_TRUE(!env_make_dir(w.loop, w.cache_dir, CACHE_WANTED_DIR, NULL));
+    UNIT_TRUE(!env_make_dir(w.loop, w.node.dir, CACHE_DIR, nullptr));
+    UNIT_TRUE(!env_make_dir(w.loop, w.cache_dir, CACHE_WANTED_DIR, nullptr));
 }
 
 static void close_node(struct node *node)
@@ -142,11 +142,12 @@ static void tear_down(void)
 static void clean_cache(bool all)
 {
     LOCAL_NAMES(names);
-    UNIT_TRUE(!dirs_list(w.loop, w.cache_dir, &names, NULL));
+    UNIT_TRUE(!dirs_list(w.loop, w.cache_dir, &names, nullptr));
     for (size_t i = 0; i < names.n; i++) {
         if (strcmp(names.name[i], CACHE_WANTED_DIR) &&
             (all || strstr(names.name[i], CACHE_ERROR_SUFFIX))) {
-            UNIT_TRUE(!dirs_unlink(w.loop, mem_printf("%s/%s", w.cache_dir, names.name[i]), NULL));
+            UNIT_TRUE(
+                !dirs_unlink(w.loop, mem_printf("%s/%s", w.cache_dir, names.name[i]), nullptr));
         }
     }
 }
@@ -165,8 +166,8 @@ static void download(const struct cache_request *request, uint32_t block)
         bytes.data[rng_below(&w.rng, bytes.len)] ^= rng_chance(&w.rng, w.trouble);
     }
     UNIT_TRUE(!env_open(w.loop, fails ? error_path : path, ENV_WRITE | ENV_CREATE | ENV_TRUNC,
-                        &file, NULL));
-    UNIT_TRUE(!env_pwrite(file, bytes.data, bytes.len, 0, NULL));
+                        &file, nullptr));
+    UNIT_TRUE(!env_pwrite(file, bytes.data, bytes.len, 0, nullptr));
     w.blocks++;
 }
 
@@ -179,11 +180,11 @@ static bool waited(int rv)
         return false;
     }
     clean_cache(w.forgets);
-    UNIT_TRUE(!dirs_list(w.loop, wanted, &names, NULL));
+    UNIT_TRUE(!dirs_list(w.loop, wanted, &names, nullptr));
     for (size_t i = 0; i < names.n; i++) {
         struct cache_request request;
         UNIT_TRUE(cache_request_read(names.name[i], &request));
-        UNIT_TRUE(!dirs_unlink(w.loop, mem_printf("%s/%s", wanted, names.name[i]), NULL));
+        UNIT_TRUE(!dirs_unlink(w.loop, mem_printf("%s/%s", wanted, names.name[i]), nullptr));
         for (uint32_t k = 0; k < request.count; k++) {
             download(&request, request.block + k);
         }
@@ -262,7 +263,7 @@ static struct reading read_from(struct node *node, size_t txn, bool by_gtid, siz
         iterator_cut_large(r, cut);
         while ((reading.rv = read_next(r, &reading)) == 1) {
         }
-        next = NULL;
+        next = nullptr;
         w.forgets = false;
         if (reading.rv == ITERATOR_ERA_END) {
             PATIENTLY(reading.rv, iterator_open_next_once(r, &next, &em));

@@ -121,7 +121,7 @@ static void grow(struct rng *rng, struct gtid_set *set, unsigned members)
 
 static void add(struct model *m, struct rng *rng)
 {
-    struct filelist_file f = {.at = m->n, .era = 1}, *last = m->n ? &m->files[m->n - 1] : NULL;
+    struct filelist_file f = {.at = m->n, .era = 1}, *last = m->n ? &m->files[m->n - 1] : nullptr;
     if (last) {
         f.era = last->era + (rng_below(rng, 150) == 0 ? 1 + rng_below(rng, 2) : 0);
         f.follows_era = f.era != last->era;
@@ -131,19 +131,19 @@ static void add(struct model *m, struct rng *rng)
     bool jump = rng_below(rng, 300) == 0;
     unsigned long long number = 1;
     if (last) {
-        number = strtoull(strrchr(last->name, '.') + 1, NULL, 10) + 1 +
+        number = strtoull(strrchr(last->name, '.') + 1, nullptr, 10) + 1 +
                  (jump ? rng_below(rng, 1000) : 0);
     }
     snprintf(f.name, sizeof f.name, "%s.%05llu", m->n % 1000 < 500 ? "mysql-bin" : "bin.9",
              number + (m->n ? 0 : 99700));
     struct filelist *list = filelist_add(m->list, last ? last->size : 0, last ? last->sum : 0,
-                                         f.era, f.name, m->n % 97 == 5 ? NULL : m->held);
+                                         f.era, f.name, m->n % 97 == 5 ? nullptr : m->held);
     filelist_unref(m->list);
     m->list = list;
     m->files = mem_grow(m->files, m->n + 1, sizeof *m->files);
     m->before = mem_grow(m->before, m->n + 1, sizeof(struct gtid_set *));
     m->files[m->n] = f;
-    m->before[m->n] = m->n % 97 == 5 ? NULL : gtid_set_copy(m->held);
+    m->before[m->n] = m->n % 97 == 5 ? nullptr : gtid_set_copy(m->held);
     m->n++;
 }
 
@@ -176,10 +176,10 @@ static bool same_file(const struct filelist_file *a, const struct filelist_file 
 static bool says(const struct filelist *list, const struct model *m, size_t at)
 {
     struct filelist_file f;
-    struct gtid_set *before = NULL;
+    struct gtid_set *before = nullptr;
     size_t found;
     filelist_get(list, at, &f);
-    bool ok = same_file(&f, &m->files[at]) && filelist_before(list, at, &before, NULL) == 0;
+    bool ok = same_file(&f, &m->files[at]) && filelist_before(list, at, &before, nullptr) == 0;
     ok = ok && !before == !m->before[at] && (!before || gtid_set_equal(before, m->before[at]));
     gtid_set_free(before);
     uint64_t bytes = 0;
@@ -207,7 +207,7 @@ static void a_list_says_what_was_put_in(void)
         buf_init(&tail, 1 << 26);
         filelist_bytes(m.list, 0, &bytes);
         UNIT_UINT(bytes.len, filelist_size(m.list));
-        UNIT_REQUIRE(filelist_load(bytes.data, bytes.len, false, &again, NULL) == 0);
+        UNIT_REQUIRE(filelist_load(bytes.data, bytes.len, false, &again, nullptr) == 0);
         UNIT_UINT(filelist_sum(again), filelist_sum(m.list));
         UNIT_UINT(filelist_count(again), m.n);
         for (unsigned i = 0; i < 150; i++) {
@@ -251,7 +251,8 @@ static void a_list_can_lose_its_oldest_files(void)
             struct filelist *rest, *again;
             struct buf bytes;
             from = rng_below(&rng, 4) ? (size_t)rng_below(&rng, m.n / 2 + 1) : m.n - 1;
-            UNIT_REQUIRE(filelist_purge(m.list, from, (struct filelist_kept){}, &rest, NULL) == 0);
+            UNIT_REQUIRE(filelist_purge(m.list, from, (struct filelist_kept){}, &rest, nullptr) ==
+                         0);
             for (size_t i = 0; i < from; i++) {
                 gtid_set_free(m.before[i]);
             }
@@ -265,7 +266,7 @@ static void a_list_can_lose_its_oldest_files(void)
             m.list = rest;
             buf_init(&bytes, 1 << 26);
             filelist_bytes(rest, 0, &bytes);
-            UNIT_REQUIRE(filelist_load(bytes.data, bytes.len, false, &again, NULL) == 0);
+            UNIT_REQUIRE(filelist_load(bytes.data, bytes.len, false, &again, nullptr) == 0);
             buf_free(&bytes);
             for (unsigned i = 0; i < 40; i++) {
                 size_t at = i < 3 ? (size_t)i * (m.n - 1) / 2 : (size_t)rng_below(&rng, m.n);
@@ -295,14 +296,14 @@ static void a_list_that_is_held_stays(void)
     for (unsigned i = 1; i < 300; i++) {
         char name[32];
         snprintf(name, sizeof name, "b.%04u", i);
-        lists[i] = filelist_add(lists[i - 1], 10 + i, 0, 1, name, NULL);
+        lists[i] = filelist_add(lists[i - 1], 10 + i, 0, 1, name, nullptr);
     }
     for (unsigned i = 0; i < 300; i++) {
         struct filelist_file f = {.size = 0};
         all = all && filelist_count(lists[i]) == i;
         if (i > 0) {
             filelist_get(lists[i], i - 1, &f);
-            all = all && f.size == 0 && strtoul(f.name + 2, NULL, 10) == i;
+            all = all && f.size == 0 && strtoul(f.name + 2, nullptr, 10) == i;
         }
     }
     UNIT_TRUE(all);
@@ -343,7 +344,7 @@ static void a_search_finds_the_newest_that_is_admitted(void)
         }
         struct gtid_set *have = gtid_set_copy(m.before[want]);
         asked = 0;
-        int rv = filelist_search(m.list, n, has_it, have, &at, NULL);
+        int rv = filelist_search(m.list, n, has_it, have, &at, nullptr);
         all = all && rv == 0 && at < n && (!m.before[at] || gtid_set_subset(m.before[at], have));
         all = all && (!m.before[at] || at + 1 == n || !m.before[at + 1] ||
                       !gtid_set_subset(m.before[at + 1], have));
@@ -354,11 +355,11 @@ static void a_search_finds_the_newest_that_is_admitted(void)
     UNIT_TRUE(most < 60); /* calls of has_it in a list of 3000 files */
     /* is_this accepts the state of one file, and not those of the files before it. The search
      * must find that file all the same. */
-    UNIT_INT(filelist_search(m.list, m.n, is_this, m.before[1234], &at, NULL), 0);
+    UNIT_INT(filelist_search(m.list, m.n, is_this, m.before[1234], &at, nullptr), 0);
     UNIT_TRUE(m.before[at] && gtid_set_equal(m.before[at], m.before[1234]));
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
-    UNIT_INT(gtid_set_parse(none, "ffffffff-ffff-ffff-ffff-ffffffffffff:1", 38, NULL), 0);
-    UNIT_INT(filelist_search(m.list, m.n, is_this, none, &at, NULL), E_NOTFOUND);
+    UNIT_INT(gtid_set_parse(none, "ffffffff-ffff-ffff-ffff-ffffffffffff:1", 38, nullptr), 0);
+    UNIT_INT(filelist_search(m.list, m.n, is_this, none, &at, nullptr), E_NOTFOUND);
     gtid_set_free(none);
     drop(&m);
 }
@@ -395,8 +396,8 @@ static void no_flipped_bit_and_no_torn_end_is_taken(void)
         bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
         refused = refused && filelist_load(bytes.data, bytes.len, false, &list, &em) == E_CORRUPT &&
                   !list;
-        told = told && strstr(em.text, "is damaged") != NULL;
-        if (filelist_load(bytes.data, bytes.len, true, &list, NULL) == 0) {
+        told = told && strstr(em.text, "is damaged") != nullptr;
+        if (filelist_load(bytes.data, bytes.len, true, &list, nullptr) == 0) {
             prefix = prefix && filelist_count(list) < m.n && filelist_size(list) <= bit / 8 &&
                      is_beginning_of(list, &m);
             filelist_unref(list);
@@ -404,7 +405,7 @@ static void no_flipped_bit_and_no_torn_end_is_taken(void)
         bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     for (size_t n = 0; n < bytes.len; n += 1 + (size_t)rng_below(&rng, 7)) {
-        UNIT_REQUIRE(filelist_load(bytes.data, n, true, &list, NULL) == 0);
+        UNIT_REQUIRE(filelist_load(bytes.data, n, true, &list, nullptr) == 0);
         prefix = prefix && filelist_size(list) <= n && is_beginning_of(list, &m);
         filelist_unref(list);
     }
@@ -431,7 +432,7 @@ static void what_cannot_be_is_refused_behind_a_right_sum(void)
                  {"b.000002", 1, 9, 0x41, false}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct filelist *list = filelist_new(),
-                        *one = filelist_add(list, 0, 0, 1, "b.000001", NULL), *two;
+                        *one = filelist_add(list, 0, 0, 1, "b.000001", nullptr), *two;
         struct gtid_set *before;
         struct errmsg em;
         struct buf b;
@@ -449,7 +450,7 @@ static void what_cannot_be_is_refused_behind_a_right_sum(void)
         UNIT_INT(rv, cases[i].set_bad ? 0 : E_CORRUPT);
         if (!rv) {
             UNIT_INT(filelist_before(two, 1, &before, &em), E_CORRUPT);
-            UNIT_TRUE(strstr(em.text, "b.000002") != NULL);
+            UNIT_TRUE(strstr(em.text, "b.000002") != nullptr);
         }
         buf_free(&b);
         filelist_unref(list);

@@ -70,7 +70,7 @@ static void open_fix(struct fix *f, const char *name, const struct store_options
         char file[32];
         snprintf(file, sizeof file, "mysql-bin.%06u", first + i);
         f->b[i] = binlog_load(dir, file);
-        UNIT_REQUIRE(f->b[i] != NULL);
+        UNIT_REQUIRE(f->b[i] != nullptr);
         binlog_put(f->store, f->b[i], 1, 1777, &f->index);
     }
     f->path = mem_printf("%s/index/1/%s.idx", f->dir, f->b[0]->name);
@@ -120,7 +120,8 @@ static void whatever_pieces_come_the_index_is_the_same(void)
                 n = n < b->n - at ? n : b->n - at;
                 uint64_t boundary = binlog_boundary(b, at + n);
                 struct store_txns txns = binlog_txns(b, at, at + n);
-                store_write(store, ++index, at, b->bytes + at, n, boundary, &txns, NULL, NULL);
+                store_write(store, ++index, at, b->bytes + at, n, boundary, &txns, nullptr,
+                            nullptr);
                 at += n;
                 if (at > boundary && below(2)) {
                     store_cut(store, ++index, boundary);
@@ -132,7 +133,7 @@ static void whatever_pieces_come_the_index_is_the_same(void)
             }
             test_env_run(loop);
             UNIT_TRUE(binlog_index_same(loop, dir, 1, b, &o, false));
-            store_file(store, ++index, 0, 1, "mysql-bin.900000", NULL);
+            store_file(store, ++index, 0, 1, "mysql-bin.900000", nullptr);
             binlog_store_close(loop, store);
             UNIT_TRUE(binlog_index_same(loop, dir, 1, b, &o, true));
             mem_free(dir);
@@ -153,7 +154,7 @@ static int sum_of(struct iterator *r, uint32_t *crc, unsigned *n)
     bool inside = false;
     *crc = 0;
     *n = 0;
-    while ((rv = iterator_next(r, &ev, NULL)) == 1) {
+    while ((rv = iterator_next(r, &ev, nullptr)) == 1) {
         inside = inside || event_is_gtid(ev.type);
         if (inside) {
             *crc = crc32c_of(*crc, ev.bytes, ev.n);
@@ -177,7 +178,7 @@ static struct gtid_set *having(const struct binlog *b, size_t n)
     }
     buf_init(&text, 1 << 20);
     gtid_set_print_position(state, &text);
-    UNIT_INT(gtid_set_parse(sent, buf_cstr(&text), text.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(sent, buf_cstr(&text), text.len, nullptr), 0);
     buf_free(&text);
     gtid_set_free(state);
     return sent;
@@ -196,11 +197,11 @@ static void same_starts(const char *dir, unsigned first, const char *name)
     bool right = true;
     for (size_t n = 0; n <= b->n_txns && right; n++) {
         struct gtid_set *have = having(b, n);
-        struct iterator *x = NULL, *y = NULL;
+        struct iterator *x = nullptr, *y = nullptr;
         uint32_t x_crc, y_crc;
         unsigned x_n, y_n;
-        right = iterator_open_gtid(&with.sub, have, &x, NULL) == 0 &&
-                iterator_open_gtid(&without.sub, have, &y, NULL) == 0;
+        right = iterator_open_gtid(&with.sub, have, &x, nullptr) == 0 &&
+                iterator_open_gtid(&without.sub, have, &y, nullptr) == 0;
         UNIT_REQUIRE(right);
         right = sum_of(x, &x_crc, &x_n) == 0 && sum_of(y, &y_crc, &y_n) == 0 && x_crc == y_crc &&
                 x_n <= y_n; /* the index also skips the events between skipped transactions */
@@ -212,18 +213,18 @@ static void same_starts(const char *dir, unsigned first, const char *name)
         gtid_set_free(have);
     }
     for (size_t i = 0; i < b->n_events && right; i++) {
-        struct iterator *x = NULL, *y = NULL;
+        struct iterator *x = nullptr, *y = nullptr;
         uint32_t x_crc, y_crc;
         unsigned x_n, y_n;
         uint64_t at = b->events[i].start;
-        right = iterator_open_position(&with.sub, 1, b->name, at, &x, NULL) == 0 &&
-                iterator_open_position(&without.sub, 1, b->name, at, &y, NULL) == 0;
+        right = iterator_open_position(&with.sub, 1, b->name, at, &x, nullptr) == 0 &&
+                iterator_open_position(&without.sub, 1, b->name, at, &y, nullptr) == 0;
         UNIT_REQUIRE(right);
         right = sum_of(x, &x_crc, &x_n) == 0 && sum_of(y, &y_crc, &y_n) == 0 && x_crc == y_crc &&
                 x_n == y_n;
         iterator_close(x);
         iterator_close(y);
-        right = right && iterator_open_position(&with.sub, 1, b->name, at + 1, &x, NULL) ==
+        right = right && iterator_open_position(&with.sub, 1, b->name, at + 1, &x, nullptr) ==
                              ITERATOR_BAD_POSITION;
     }
     UNIT_TRUE(right);
@@ -243,7 +244,7 @@ static void starts_with_an_index_are_those_without(void)
 static void flip(const char *path, uint64_t at, int with)
 {
     FILE *file = fopen(path, "r+b");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     fseek(file, (long)at, SEEK_SET);
     int c = fgetc(file);
     fseek(file, (long)at, SEEK_SET);
@@ -258,7 +259,7 @@ static void what_is_passed_over_is_not_read(void)
     static const char *const dirs[] = {"mysql-9.7-all-events", "mariadb-10.11-all-events"};
     for (unsigned i = 0; i < 2; i++) {
         struct fix f;
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         struct iterator_event ev;
         open_fix(&f, i ? "unread-mariadb" : "unread-mysql", &fine, dirs[i], 1);
         const struct binlog *b = f.b[0];
@@ -266,21 +267,21 @@ static void what_is_passed_over_is_not_read(void)
         size_t n = b->n_txns - 3;
         /* Damage the length field of the event after the fifth transaction. */
         flip(path, b->txns[4].end + 9, 0x40);
-        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, 4, &r, NULL), 0);
+        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, 4, &r, nullptr), 0);
         int rv = 1;
         while (rv == 1) {
-            rv = iterator_next(r, &ev, NULL);
+            rv = iterator_next(r, &ev, nullptr);
         }
         UNIT_INT(rv, ITERATOR_CORRUPT);
         iterator_close(r);
-        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, b->txns[n].end, &r, NULL), 0);
-        UNIT_INT(iterator_next(r, &ev, NULL), 1);
+        UNIT_INT(iterator_open_position(&f.sub, 1, b->name, b->txns[n].end, &r, nullptr), 0);
+        UNIT_INT(iterator_next(r, &ev, nullptr), 1);
         UNIT_UINT(ev.start, b->txns[n].end);
         iterator_close(r);
         struct gtid_set *have = having(b, n);
-        UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
+        UNIT_INT(iterator_open_gtid(&f.sub, have, &r, nullptr), 0);
         bool skipped = false;
-        while ((rv = iterator_next(r, &ev, NULL)) == 1 && !event_is_gtid(ev.type)) {
+        while ((rv = iterator_next(r, &ev, nullptr)) == 1 && !event_is_gtid(ev.type)) {
             skipped = skipped || ev.skipped;
         }
         UNIT_INT(rv, 1);
@@ -302,27 +303,27 @@ static bool starts_right(struct fix *f, size_t n, uint32_t want, unsigned *waits
 {
     const struct binlog *b = f->b[0];
     struct gtid_set *have = having(b, n);
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     uint32_t crc = 0;
     unsigned events;
-    int rv = iterator_open_gtid(&f->sub, have, &r, NULL);
+    int rv = iterator_open_gtid(&f->sub, have, &r, nullptr);
     if (rv == ITERATOR_WAITS) {
         unsigned before = f->changes;
         ++*waits;
         test_env_run(f->loop);
-        rv = f->changes > before ? iterator_open_gtid(&f->sub, have, &r, NULL) : rv;
+        rv = f->changes > before ? iterator_open_gtid(&f->sub, have, &r, nullptr) : rv;
     }
     gtid_set_free(have);
     bool right = rv == 0 && sum_of(r, &crc, &events) == 0 && crc == want;
-    iterator_close(rv == 0 ? r : NULL);
+    iterator_close(rv == 0 ? r : nullptr);
     uint64_t at = b->txns[n - 1].end;
-    rv = right ? iterator_open_position(&f->sub, 1, b->name, at, &r, NULL) : rv;
+    rv = right ? iterator_open_position(&f->sub, 1, b->name, at, &r, nullptr) : rv;
     if (rv == ITERATOR_WAITS) {
         test_env_run(f->loop);
-        rv = iterator_open_position(&f->sub, 1, b->name, at, &r, NULL);
+        rv = iterator_open_position(&f->sub, 1, b->name, at, &r, nullptr);
     }
     right = right && rv == 0 && sum_of(r, &crc, &events) == 0 && crc == want;
-    iterator_close(rv == 0 ? r : NULL);
+    iterator_close(rv == 0 ? r : nullptr);
     return right;
 }
 
@@ -405,15 +406,15 @@ static void an_index_of_other_bytes_is_not_used(void)
     buf_init(&index, INDEX_MAX);
     buf_move(&index, index_builder_out(b));
     FILE *file = fopen(f.path, "wb");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     UNIT_TRUE(fwrite(index.data, 1, index.len, file) == index.len);
     fclose(file);
-    UNIT_INT(index_check_sealed(index.data, index.len, 1, f.b[0]->name, f.b[0]->n, NULL), 0);
-    UNIT_INT(index_check_sealed(index.data, index.len, 2, f.b[0]->name, f.b[0]->n, NULL),
+    UNIT_INT(index_check_sealed(index.data, index.len, 1, f.b[0]->name, f.b[0]->n, nullptr), 0);
+    UNIT_INT(index_check_sealed(index.data, index.len, 2, f.b[0]->name, f.b[0]->n, nullptr),
              E_CORRUPT);
-    UNIT_INT(index_check_sealed(index.data, index.len, 1, "mysql-bin.000007", f.b[0]->n, NULL),
+    UNIT_INT(index_check_sealed(index.data, index.len, 1, "mysql-bin.000007", f.b[0]->n, nullptr),
              E_CORRUPT);
-    UNIT_INT(index_check_sealed(index.data, index.len, 1, f.b[0]->name, f.b[0]->n + 1, NULL),
+    UNIT_INT(index_check_sealed(index.data, index.len, 1, f.b[0]->name, f.b[0]->n + 1, nullptr),
              E_CORRUPT);
     UNIT_TRUE(starts_right(&f, n, sum_after(&f, n), &waits));
     UNIT_UINT(waits, 1);
@@ -428,21 +429,21 @@ static void an_index_of_other_bytes_is_not_used(void)
 static void a_damaged_file_gets_no_index(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     open_fix(&f, "damaged", &fine, "mysql-9.7-all-events", 3);
     char *path = mem_printf("%s/binlog/1/%s", f.dir, f.b[0]->name);
     struct gtid_set *have = having(f.b[0], 1);
     flip(path, f.b[0]->txns[6].end + 30, 1);
     UNIT_REQUIRE(unlink(f.path) == 0);
-    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), ITERATOR_WAITS);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, nullptr), ITERATOR_WAITS);
     test_env_run(f.loop);
     UNIT_INT(access(f.path, F_OK), -1);
-    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, nullptr), 0);
     int rv = 1;
     uint64_t end = 0;
     while (rv == 1) {
-        rv = iterator_next(r, &ev, NULL);
+        rv = iterator_next(r, &ev, nullptr);
         end = rv == 1 ? ev.end : end;
     }
     UNIT_INT(rv, ITERATOR_CORRUPT);
@@ -461,7 +462,7 @@ static void the_newest_index_is_mended_at_the_start(void)
     struct fix f;
     struct buf index;
     open_fix(&f, "restart", &fine, "mysql-9.7-all-events", 2);
-    store_checkpoint(f.store, f.index, NULL, NULL);
+    store_checkpoint(f.store, f.index, nullptr, nullptr);
     test_env_run(f.loop);
     char *path = mem_printf("%s/index/1/%s.idx", f.dir, f.b[1]->name);
     UNIT_TRUE(binlog_read(f.loop, &index, "%s", path));
@@ -599,7 +600,7 @@ static void what_gtids_cannot_tell_is_not_guessed(void)
         index_find_position(index->data, index->len, 3, "b.000001", UINT64_MAX, &place);
         UNIT_UINT(place.offset, txns[TXNS - 1].end);
         UNIT_INT(index_check_sealed(index->data, index->len, 3, "b.000001",
-                                    STORE_MAGIC + TXNS * TXN_BYTES, NULL),
+                                    STORE_MAGIC + TXNS * TXN_BYTES, nullptr),
                  0);
         index_builder_free(b);
         gtid_set_free(have);
@@ -684,12 +685,12 @@ static void verify_finds_every_flipped_bit(void)
     event[0] ^= 1; /* the timestamp */
     event_crc_set(event, e->end - e->start);
     FILE *file = fopen(path, "r+b");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     fseek(file, (long)e->start, SEEK_SET);
     UNIT_TRUE(fwrite(event, 1, e->end - e->start, file) == e->end - e->start);
     fclose(file);
     UNIT_INT(verdict_on(&f, 0, &em), VERIFY_DAMAGED);
-    UNIT_TRUE(strstr(em.text, "checksum mismatch") != NULL);
+    UNIT_TRUE(strstr(em.text, "checksum mismatch") != nullptr);
     UNIT_REQUIRE(truncate(path, (off_t)f.b[0]->n - 1) == 0);
     UNIT_INT(verdict_on(&f, 0, &em), VERIFY_DAMAGED);
     UNIT_REQUIRE(unlink(path) == 0);
@@ -825,7 +826,7 @@ static void the_state_at_each_place_is_known(void)
     for (size_t i = 0; i < 4; i++) {
         struct fix f;
         char name[32];
-        struct gtid_set *none = NULL;
+        struct gtid_set *none = nullptr;
         bool right = true;
         snprintf(name, sizeof name, "state%zu", i);
         open_fix(&f, name, i % 2 ? &fine : &coarse, dirs[i / 2], 1);
@@ -839,12 +840,12 @@ static void the_state_at_each_place_is_known(void)
             }
         }
         UNIT_TRUE(right && state_is(&f, b, b->n, want));
-        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->events[3].start + 1, &none, NULL),
+        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->events[3].start + 1, &none, nullptr),
                  ITERATOR_BAD_POSITION);
-        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->n + 1, &none, NULL), ITERATOR_BEYOND);
-        UNIT_INT(iterator_gtids_at(&f.sub, "mysql-bin.000099", 4, &none, NULL),
+        UNIT_INT(iterator_gtids_at(&f.sub, b->name, b->n + 1, &none, nullptr), ITERATOR_BEYOND);
+        UNIT_INT(iterator_gtids_at(&f.sub, "mysql-bin.000099", 4, &none, nullptr),
                  ITERATOR_UNKNOWN_FILE);
-        UNIT_TRUE(none == NULL);
+        UNIT_TRUE(none == nullptr);
         gtid_set_free(want);
         close_fix(&f);
     }
@@ -861,12 +862,12 @@ static bool may_need_event(const struct event_format *format, const uint8_t *eve
     struct event_query q;
     switch (event[4]) {
     case EVENT_TABLE_MAP:
-        UNIT_INT(table_map_read_head(format, event, n, &rest, &db_name, &table_name, NULL), 0);
+        UNIT_INT(table_map_read_head(format, event, n, &rest, &db_name, &table_name, nullptr), 0);
         cur_text(&db_name, cur_left(&db_name), db, sizeof db);
         cur_text(&table_name, cur_left(&table_name), table, sizeof table);
         return table_list_has(&(struct table_list){patterns, true}, db, table);
     case EVENT_QUERY:
-        UNIT_INT(event_query_read(format, event, n, &q, NULL), 0);
+        UNIT_INT(event_query_read(format, event, n, &q, nullptr), 0);
         return query_kind(&q) != QUERY_CONTROL && query_kind(&q) != QUERY_ROLLBACK;
     case EVENT_QUERY_COMPRESSED:
     case EVENT_EXECUTE_LOAD_QUERY:
@@ -884,10 +885,10 @@ static size_t search_tables(struct fix *f, const char *patterns)
     struct iterator_event ev;
     size_t left_out = 0, n;
     const uint8_t *fde;
-    UNIT_INT(iterator_open_once(&f->sub, 1, b->name, STORE_MAGIC, &r, NULL), 0);
+    UNIT_INT(iterator_open_once(&f->sub, 1, b->name, STORE_MAGIC, &r, nullptr), 0);
     for (size_t i = 0; i < b->n_events; i++) {
         (void)iterator_skip_other_tables(r, patterns);
-        UNIT_INT(iterator_next(r, &ev, NULL), 1);
+        UNIT_INT(iterator_next(r, &ev, nullptr), 1);
         UNIT_TRUE(ev.skipped == (ev.start != b->events[i].start));
         for (; i < b->n_events && b->events[i].start != ev.start; i++, left_out++) {
             const struct binlog_event *e = &b->events[i];
@@ -906,7 +907,7 @@ static void search_each_table(struct fix *f, size_t most)
     for (const struct binlog_event *e = f->b[0]->events; e < f->b[0]->events + f->b[0]->n_events;
          e++) {
         const char *db = (const char *)f->b[0]->bytes + e->start + EVENT_HEADER_SIZE + 9;
-        const char *table = e->type == EVENT_TABLE_MAP ? db + strlen(db) + 2 : NULL;
+        const char *table = e->type == EVENT_TABLE_MAP ? db + strlen(db) + 2 : nullptr;
         for (int form = 0; table && form < 4; form++) {
             LOCAL_STR(pattern) = mem_printf("no.such,%s.%s", form == 1 ? "*" : db,
                                             form == 2 ? "?*" : table);
@@ -929,7 +930,7 @@ static void a_search_passes_over_other_tables_and_nothing_else(void)
         UNIT_TRUE(most > 10);
         UNIT_TRUE(search_tables(&f, "*") < 10); /* transactions without rows */
         search_each_table(&f, most);
-        UNIT_INT(env_unlink(f.loop, f.path, NULL), 0);
+        UNIT_INT(env_unlink(f.loop, f.path, nullptr), 0);
         UNIT_UINT(search_tables(&f, ""), 0);
         close_fix(&f);
     }

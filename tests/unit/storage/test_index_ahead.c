@@ -66,7 +66,7 @@ static void open_rig(struct rig *r, const char *dir, size_t sample)
                       .b = binlog_load(samples[sample].dir, samples[sample].name)};
     r->path = mem_printf("%s/%s", dir, r->b->name);
     UNIT_REQUIRE(env_open(r->env, r->path, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_TRUNC, &r->file,
-                          NULL) == 0);
+                          nullptr) == 0);
     r->ahead = index_ahead_new(r->env, r->path, 7, r->b->name, STEP, BLOCK);
     make_other(r);
 }
@@ -111,7 +111,7 @@ static void grow_file(struct rig *r, const uint8_t *bytes, uint64_t to, uint64_t
         UNIT_REQUIRE(env_pwrite(r->file, bytes + r->there, n, r->there, &em) == 0);
         r->there += n;
         /* NULL: index_ahead must read the bytes from the file */
-        uint8_t *given = below(4) ? mem_dup(bytes + r->there - n, n) : NULL;
+        uint8_t *given = below(4) ? mem_dup(bytes + r->there - n, n) : nullptr;
         while ((rv = index_ahead_step(r->ahead, r->there, given, given ? n : 0, 1 + below(400),
                                       &em)) == 1) {
         }
@@ -250,7 +250,7 @@ static void after_a_gap_it_is_given_again(void)
     for (size_t there = PIECE; there <= n; there += PIECE) {
         bool given = there != 2 * PIECE;
         calls = there == 3 * PIECE ? test_env_calls(r.env) : calls;
-        UNIT_INT(index_ahead_step(r.ahead, there, given ? bytes + there - PIECE : NULL,
+        UNIT_INT(index_ahead_step(r.ahead, there, given ? bytes + there - PIECE : nullptr,
                                   given ? PIECE : 0, UINT64_MAX, &em),
                  0);
     }
@@ -296,7 +296,7 @@ static void damage_has_no_index(void)
     r.b->bytes[r.b->n / 2] ^= 1;
     UNIT_REQUIRE(env_pwrite(r.file, r.b->bytes, r.b->n, 0, &em) == 0);
     int rv = 1;
-    while ((rv = index_ahead_step(r.ahead, r.b->n, NULL, 0, 1000, &em)) == 1) {
+    while ((rv = index_ahead_step(r.ahead, r.b->n, nullptr, 0, 1000, &em)) == 1) {
     }
     UNIT_INT(rv, E_CORRUPT);
     close_rig(&r);
@@ -305,7 +305,7 @@ static void damage_has_no_index(void)
     r.b->bytes[r.b->n - 10] ^= 1;
     index_ahead_trust(r.ahead, true);
     grow_file(&r, r.b->bytes, r.b->n, 1000);
-    UNIT_INT(index_ahead_step(r.ahead, r.b->n, NULL, 0, UINT64_MAX, &em), 0);
+    UNIT_INT(index_ahead_step(r.ahead, r.b->n, nullptr, 0, UINT64_MAX, &em), 0);
     close_rig(&r);
 
     open_rig(&r, dir, 0); /* The index cannot end in the middle of an event, sealed or not. */

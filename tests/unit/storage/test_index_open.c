@@ -49,13 +49,13 @@ static void put(struct rig *rig, uint64_t n)
     uint64_t end = n < b->n - rig->at ? rig->at + n : b->n;
     struct store_txns txns = binlog_txns(b, rig->at, end);
     store_write(rig->store, ++rig->index, rig->at, b->bytes + rig->at, end - rig->at,
-                binlog_boundary(b, end), &txns, NULL, NULL);
+                binlog_boundary(b, end), &txns, nullptr, nullptr);
     rig->at = end;
 }
 
 static void checkpoint(struct rig *rig)
 {
-    store_checkpoint(rig->store, rig->index, NULL, NULL);
+    store_checkpoint(rig->store, rig->index, nullptr, nullptr);
     rig->durable_index = rig->index;
     rig->durable_at = rig->at;
 }
@@ -86,7 +86,7 @@ static void restart(struct rig *rig)
 static void end(struct rig *rig)
 {
     UNIT_UINT(rig->at, rig->b->n);
-    store_file(rig->store, ++rig->index, 0, 1, "mysql-bin.900000", NULL);
+    store_file(rig->store, ++rig->index, 0, 1, "mysql-bin.900000", nullptr);
     binlog_store_close(rig->loop, rig->store);
     UNIT_TRUE(binlog_same(rig->loop, rig->dir, 1, rig->b));
     UNIT_TRUE(binlog_index_same(rig->loop, rig->dir, 1, rig->b, &rig->options, true));
@@ -135,7 +135,7 @@ static void flip(const struct rig *rig, uint64_t at)
 {
     char *path = mem_printf("%s/binlog/1/%s", rig->dir, rig->b->name);
     FILE *f = fopen(path, "r+b");
-    UNIT_REQUIRE(f != NULL);
+    UNIT_REQUIRE(f != nullptr);
     fseek(f, (long)at, SEEK_SET);
     int c = fgetc(f);
     fseek(f, (long)at, SEEK_SET);

@@ -67,13 +67,13 @@ static void put_prefix(struct store *store, uint64_t *last)
     store_file(store, ++index, 0, binlog_era(PART), files[PART]->name, files[PART]->state_before);
     uint64_t boundary = binlog_boundary(files[PART], part);
     store_write(store, ++index, STORE_MAGIC, files[PART]->bytes + STORE_MAGIC,
-                (as_tail ? boundary : part) - STORE_MAGIC, boundary, &txns, NULL, NULL);
+                (as_tail ? boundary : part) - STORE_MAGIC, boundary, &txns, nullptr, nullptr);
     if (as_tail) {
         static const uint8_t doomed[1 << 16] = {1};
-        store_write(store, ++index, boundary, doomed, 3 * lives_options.index_block, boundary, NULL,
-                    NULL, NULL);
+        store_write(store, ++index, boundary, doomed, 3 * lives_options.index_block, boundary,
+                    nullptr, nullptr, nullptr);
     }
-    store_checkpoint(store, index, NULL, NULL);
+    store_checkpoint(store, index, nullptr, nullptr);
     *last = index;
 }
 
@@ -117,7 +117,7 @@ static int put_index(struct env *env, const char *dir, size_t i, uint64_t size, 
     struct index_ahead *a = index_ahead_new(env, path, binlog_era(i), files[i]->name,
                                             lives_options.index_step, lives_options.index_block);
     buf_init(&index, INDEX_MAX);
-    int rv = index_ahead_step(a, size, NULL, 0, UINT64_MAX, em);
+    int rv = index_ahead_step(a, size, nullptr, 0, UINT64_MAX, em);
     rv = rv ? rv
             : index_ahead_end(a, sealed ? size : binlog_boundary(files[i], size), size, sealed,
                               &index, em);
@@ -145,7 +145,7 @@ static void prepare(const char *dir)
     put_prefix(store, &last);
     test_env_run(loop);
     binlog_store_close(loop, store);
-    UNIT_INT(put_fetched(loop, dir, PART, NULL), 0);
+    UNIT_INT(put_fetched(loop, dir, PART, nullptr), 0);
     test_env_free(loop);
 }
 
@@ -165,15 +165,15 @@ static bool go_on(struct telling *t)
     if (n) {
         struct store_txns txns = binlog_txns(b, t->at, t->at + n);
         store_write(t->store, ++t->index, t->at, b->bytes + t->at, n, binlog_boundary(b, t->at + n),
-                    &txns, NULL, NULL);
+                    &txns, nullptr, nullptr);
         t->at += n;
-        store_checkpoint(t->store, t->index, NULL, NULL);
+        store_checkpoint(t->store, t->index, nullptr, nullptr);
         return true;
     }
     for (size_t i = NEWEST + 1; i < N; i++) {
         binlog_put(t->store, files[i], binlog_era(i), 3000, &t->index);
     }
-    store_checkpoint(t->store, t->index, NULL, NULL);
+    store_checkpoint(t->store, t->index, nullptr, nullptr);
     return false;
 }
 
@@ -408,16 +408,16 @@ static void with_its_index_a_file_is_not_read(void)
         struct install in = install_from(1);
         put_prefix(store, &last);
         test_env_run(loop);
-        UNIT_INT(put_fetched(loop, dir, PART, NULL), 0);
-        UNIT_INT(with ? put_indexes(loop, dir, NULL) : 0, 0);
+        UNIT_INT(put_fetched(loop, dir, PART, nullptr), 0);
+        UNIT_INT(with ? put_indexes(loop, dir, nullptr) : 0, 0);
         char *path = install_path(dir, binlog_era(NEWEST), files[NEWEST]->name);
         /* Damage the file. The next iterator has to notice it. */
         uint64_t at = files[NEWEST]->events[3].start + 25;
         uint8_t wrong = (uint8_t)~files[NEWEST]->bytes[at];
-        UNIT_REQUIRE(env_open(loop, path, ENV_WRITE, &f, NULL) == 0 &&
-                     env_pwrite(f, &wrong, 1, at, NULL) == 0);
+        UNIT_REQUIRE(env_open(loop, path, ENV_WRITE, &f, nullptr) == 0 &&
+                     env_pwrite(f, &wrong, 1, at, nullptr) == 0);
         env_close(f);
-        UNIT_REQUIRE(install_mark(loop, dir, INDEX, NULL) == 0);
+        UNIT_REQUIRE(install_mark(loop, dir, INDEX, nullptr) == 0);
         store_install(store, &in, note, &done);
         test_env_run(loop);
         UNIT_TRUE(done);
@@ -443,8 +443,8 @@ static void what_is_not_fetched_now_is_removed(void)
     char *dir = binlog_dir("install-keep");
     struct env *env = test_env_new(1);
     struct install in = install_from(1);
-    UNIT_INT(put_fetched(env, dir, 0, NULL), 0);
-    UNIT_INT(put_indexes(env, dir, NULL), 0);
+    UNIT_INT(put_fetched(env, dir, 0, nullptr), 0);
+    UNIT_INT(put_indexes(env, dir, nullptr), 0);
     UNIT_INT(env_replace_file(env, dir, "fetch/2/mysql-bin.000009", "old", 3, &em), 0);
     UNIT_INT(env_replace_file(env, dir, "fetch/1/mysql-bin.000001.idx", "old", 3, &em), 0);
     UNIT_INT(env_replace_file(env, dir, "fetch/2/mysql-bin.000002.idx.tmp", "old", 3, &em), 0);

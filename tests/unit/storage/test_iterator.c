@@ -79,7 +79,7 @@ static void close_fix(struct fix *f)
 static struct binlog *load(struct fix *f, const char *dir, const char *name)
 {
     struct binlog *b = binlog_load(dir, name);
-    UNIT_REQUIRE(b != NULL && f->n_files < FILES_MAX);
+    UNIT_REQUIRE(b != nullptr && f->n_files < FILES_MAX);
     f->files[f->n_files++] = b;
     return b;
 }
@@ -129,7 +129,7 @@ static const struct binlog_event *next_expected(struct expect *e, const struct b
             e->left_out++;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool same_event(const struct iterator_event *got, const struct binlog *b,
@@ -218,7 +218,7 @@ static bool reads_as_expected(struct iterator *r, struct expect *e)
 {
     struct iterator_event ev;
     struct errmsg em = {""};
-    const struct binlog *b = NULL, *last = NULL;
+    const struct binlog *b = nullptr, *last = nullptr;
     int rv;
     while ((rv = next_whole(r, &ev, &em)) == 1) {
         unsigned before = e->left_out;
@@ -241,7 +241,7 @@ static bool reads_as_expected(struct iterator *r, struct expect *e)
     if (rv < 0) {
         fprintf(stderr, "iterator: %s\n", em.text);
     }
-    return rv == 0 && next_expected(e, &b) == NULL;
+    return rv == 0 && next_expected(e, &b) == nullptr;
 }
 
 /* ---- by position ---- */
@@ -266,7 +266,7 @@ static void reads_all_files_of_all_servers(void)
             /* First whole events, then smaller and larger pieces. */
             cut_from(piece > 3 ? 30 : 0, piece);
             struct expect e = {.f = &f, .wanted = all};
-            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
+            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, nullptr, 4, &r, nullptr) == 0);
             UNIT_TRUE(reads_as_expected(r, &e));
             UNIT_TRUE(e.shown > 10);
             UNIT_TRUE(runs.on || (cuts.cut > 0) == (piece > 3));
@@ -286,7 +286,7 @@ static void any_event_is_a_start(void)
     const struct binlog *b = f.files[0];
     bool right = true, refused = true;
     for (size_t i = 0; i < b->n_events; i++) {
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         struct expect e = {.f = &f, .event = i, .wanted = all};
         const uint8_t *fde;
         size_t n;
@@ -328,7 +328,7 @@ static void wrong_starts_are_told_apart(void)
              ITERATOR_BEYOND);
     UNIT_INT(iterator_open_position(&f.sub, 0, "mysql-bin.000002", f.files[1]->n + 1, &r, &em),
              ITERATOR_BEYOND);
-    UNIT_TRUE(strstr(em.text, "mysql-bin.000002") != NULL);
+    UNIT_TRUE(strstr(em.text, "mysql-bin.000002") != nullptr);
     struct expect e = {.f = &f, .file = 1, .wanted = all};
     UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "mysql-bin.000001", f.files[0]->n, &r, &em) ==
                  0);
@@ -340,7 +340,7 @@ static void wrong_starts_are_told_apart(void)
 static void nothing_is_shown_before_it_is_whole(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     open_fix(&f, "whole");
     const struct binlog *b = load(&f, "mysql-9.7-all-events", "mysql-bin.000001");
@@ -348,18 +348,18 @@ static void nothing_is_shown_before_it_is_whole(void)
     size_t shown = 0;
     store_file(f.store, ++f.index, 0, 1, b->name, b->state_before);
     test_env_run(f.loop);
-    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, b->name, 4, &r, NULL) == 0);
-    UNIT_INT(iterator_next(r, &ev, NULL), 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, b->name, 4, &r, nullptr) == 0);
+    UNIT_INT(iterator_next(r, &ev, nullptr), 0);
     for (uint64_t at = 4; at < b->n;) {
         uint64_t n = b->n - at < 97 ? b->n - at : 97;
         uint64_t boundary = binlog_boundary(b, at + n);
         unsigned before = f.changes;
         bool moves = boundary > binlog_boundary(b, at);
-        store_write(f.store, ++f.index, at, b->bytes + at, n, boundary, NULL, NULL, NULL);
+        store_write(f.store, ++f.index, at, b->bytes + at, n, boundary, nullptr, nullptr, nullptr);
         at += n;
         test_env_run(f.loop);
         right = right && (f.changes > before) == moves;
-        while (iterator_next(r, &ev, NULL) == 1) {
+        while (iterator_next(r, &ev, nullptr) == 1) {
             right = right && shown < b->n_events && same_event(&ev, b, &b->events[shown]) &&
                     ev.end <= boundary;
             shown++;
@@ -375,7 +375,7 @@ static void nothing_is_shown_before_it_is_whole(void)
 static void iterators_follow_a_growing_log(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     size_t shown = 0, file = 0;
     bool right = true;
@@ -393,9 +393,9 @@ static void iterators_follow_a_growing_log(void)
         }
         seen = f.changes;
         if (!r) {
-            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "", 4, &r, NULL) == 0);
+            UNIT_REQUIRE(iterator_open_position(&f.sub, 0, "", 4, &r, nullptr) == 0);
         }
-        while (iterator_next(r, &ev, NULL) == 1) {
+        while (iterator_next(r, &ev, nullptr) == 1) {
             if (shown == f.files[file]->n_events) {
                 file++;
                 shown = 0;
@@ -458,7 +458,7 @@ static struct gtid_set *sent(const struct gtid_set *state)
     struct gtid_set *set = gtid_set_new(gtid_set_flavour(state));
     buf_init(&text, 1 << 20);
     gtid_set_print_position(state, &text);
-    UNIT_INT(gtid_set_parse(set, buf_cstr(&text), text.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(set, buf_cstr(&text), text.len, nullptr), 0);
     buf_free(&text);
     return set;
 }
@@ -476,7 +476,7 @@ static void starts_everywhere(const char *name, const char *dir, unsigned first,
     bool right = true;
     unsigned marks = 0;
     for (p.n = 0; p.n <= p.n_ends && right; p.n++) {
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         if (p.n > 0) {
             UNIT_INT(gtid_set_add(state, &p.ends[p.n - 1]->gtid), 0);
         }
@@ -486,7 +486,7 @@ static void starts_everywhere(const char *name, const char *dir, unsigned first,
                gtid_set_subset(f.files[e.file + 1]->state_before, state)) {
             e.file++;
         }
-        right = right && iterator_open_gtid(&f.sub, have, &r, NULL) == 0;
+        right = right && iterator_open_gtid(&f.sub, have, &r, nullptr) == 0;
         UNIT_REQUIRE(right);
         right = right && reads_as_expected(r, &e);
         if (!right) {
@@ -526,21 +526,21 @@ static void gtid_start_at_each_transaction_of_mariadb_11_8(void)
 static struct gtid_set *set_of(enum flavour flavour, const char *text)
 {
     struct gtid_set *set = gtid_set_new(flavour);
-    UNIT_INT(gtid_set_parse(set, text, strlen(text), NULL), 0);
+    UNIT_INT(gtid_set_parse(set, text, strlen(text), nullptr), 0);
     return set;
 }
 
 static void purged_transactions_are_missed(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct errmsg em;
     struct gtid_set *empty = gtid_set_new(FLAVOUR_MYSQL);
     open_fix(&f, "purged");
     UNIT_INT(iterator_open_gtid(&f.sub, empty, &r, &em), ITERATOR_NOT_YET);
     fill(&f, "mysql-9.7-all-events", 2, 1);
     UNIT_INT(iterator_open_gtid(&f.sub, empty, &r, &em), ITERATOR_PURGED);
-    UNIT_TRUE(r == NULL && strstr(em.text, "mysql-bin.000002") != NULL);
+    UNIT_TRUE(r == nullptr && strstr(em.text, "mysql-bin.000002") != nullptr);
     UNIT_INT(iterator_open_gtid(&f.sub, f.files[0]->state_before, &r, &em), 0);
     iterator_close(r);
     gtid_set_free(empty);
@@ -565,7 +565,7 @@ static void a_level_replica_gets_no_transaction(void)
 {
     struct fix f;
     struct first_n p;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     const char *file;
     uint64_t end;
@@ -577,9 +577,9 @@ static void a_level_replica_gets_no_transaction(void)
     for (size_t i = 0; i < p.n_ends; i++) {
         UNIT_INT(gtid_set_add(have, &p.ends[i]->gtid), 0);
     }
-    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, NULL), 0);
+    UNIT_INT(iterator_open_gtid(&f.sub, have, &r, nullptr), 0);
     bool right = true;
-    while (iterator_next(r, &ev, NULL) == 1) {
+    while (iterator_next(r, &ev, nullptr) == 1) {
         shown++;
         right = right && !ev.ends_transaction && !event_is_gtid(ev.type);
     }
@@ -601,7 +601,7 @@ static void a_level_replica_gets_no_transaction(void)
 static void goes_on_with_what_is_new(struct fix *f, const struct iterator *ended,
                                      struct binlog *again, const char *dir, bool in_order)
 {
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     struct errmsg em;
     uint64_t era, at;
@@ -648,7 +648,7 @@ static void a_new_era_repeats_nothing(void)
     for (size_t i = 0; i < 2; i++) {
         struct fix f;
         struct first_n p;
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         struct iterator_event ev;
         struct errmsg em;
         unsigned ends = 0, files = 0;
@@ -699,7 +699,7 @@ static void a_new_era_repeats_nothing(void)
 static void flip(const char *path, uint64_t at)
 {
     FILE *file = fopen(path, "r+b");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     fseek(file, (long)at, SEEK_SET);
     int c = fgetc(file);
     fseek(file, (long)at, SEEK_SET);
@@ -719,7 +719,7 @@ static void look_at_flips(const char *name)
     char *path = mem_printf("%s/binlog/1/%s", f.dir, b->name);
     bool right = true, told = true;
     for (uint64_t at = 4; at < b->n && right; at += 3) {
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         struct iterator_event ev;
         size_t shown = 0;
         int rv;
@@ -762,7 +762,7 @@ static void a_short_file_is_told(void)
 {
     struct fix f;
     struct errmsg em;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     open_fix(&f, "short");
     fill(&f, "mysql-9.7-all-events", 2, 1);
@@ -775,7 +775,7 @@ static void a_short_file_is_told(void)
         rv = iterator_next(r, &ev, &em);
     }
     UNIT_INT(rv, ITERATOR_CORRUPT);
-    UNIT_TRUE(strstr(em.text, "the file ends before") != NULL);
+    UNIT_TRUE(strstr(em.text, "the file ends before") != nullptr);
     iterator_close(r);
     UNIT_REQUIRE(unlink(path) == 0);
     UNIT_INT(iterator_open_position(&f.sub, 0, b->name, 4, &r, &em), ITERATOR_CORRUPT);
@@ -803,7 +803,7 @@ static void put_event(struct buf *out, uint8_t type, const void *body, size_t n)
 static void large_events_pass(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct iterator_event ev;
     struct buf file;
     struct errmsg em;
@@ -824,8 +824,8 @@ static void large_events_pass(void)
         put_event(&file, EVENT_QUERY, body, sizes[i]);
         ends[i] = file.len;
     }
-    store_file(f.store, 1, 0, 1, b->name, NULL);
-    store_write(f.store, 2, 4, file.data + 4, file.len - 4, file.len, NULL, NULL, NULL);
+    store_file(f.store, 1, 0, 1, b->name, nullptr);
+    store_write(f.store, 2, 4, file.data + 4, file.len - 4, file.len, nullptr, nullptr, nullptr);
     test_env_run(f.loop);
     /* First whole events, then events in pieces, then some of which the pieces are not read. */
     for (unsigned i = 0; i < 3; i++) {
@@ -900,7 +900,7 @@ static void a_reset_does_not_hurt_who_reads(void)
     struct binlog *large = binlog_made("mysql-bin.000002", file.data, file.len);
     binlog_put(f.store, large, 1, 3000, &f.index);
     test_env_run(f.loop);
-    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, NULL, 4, &r, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_position(&f.sub, 0, nullptr, 4, &r, nullptr) == 0);
     UNIT_INT(iterator_next(r, &ev, &em), 1);
     store_reset(f.store, ++f.index, "kept");
     test_env_run(f.loop);

@@ -67,7 +67,7 @@ static void put_transaction(struct buf *out, const struct gtid *gtid, uint32_t t
 static struct gtid_set *state_of(const char *text)
 {
     struct gtid_set *set = gtid_set_new(FLAVOUR_MARIADB);
-    UNIT_REQUIRE(gtid_set_parse(set, text, strlen(text), NULL) == 0);
+    UNIT_REQUIRE(gtid_set_parse(set, text, strlen(text), nullptr) == 0);
     return set;
 }
 
@@ -85,9 +85,9 @@ static struct binlog *make(const struct file *f, unsigned number, const struct b
     put_event(&out, EVENT_GTID_LIST, &body);
     for (const char *at = f->gtids; sscanf(at, "%31s%n", text, &used) == 1; at += used) {
         char *time = text + strcspn(text, "@");
-        uint32_t seconds = *time ? (uint32_t)strtol(time + 1, NULL, 10) : 1;
+        uint32_t seconds = *time ? (uint32_t)strtol(time + 1, nullptr, 10) : 1;
         *time = 0;
-        UNIT_REQUIRE(gtid_parse(&gtid, FLAVOUR_MARIADB, text, NULL) == 0);
+        UNIT_REQUIRE(gtid_parse(&gtid, FLAVOUR_MARIADB, text, nullptr) == 0);
         put_transaction(&out, &gtid, seconds);
     }
     /* The last transaction of each file was written by the server whose file it is. */
@@ -134,7 +134,7 @@ static void open_fix(struct fix *f, const struct file *files)
                           : binlog_store_with(f->loop, f->dir, &options);
     store_subscribe(f->store, &f->sub, f->worker, changed);
     struct binlog *sample = binlog_load("mariadb-10.11-all-events", "mysql-bin.000001");
-    UNIT_REQUIRE(sample != NULL);
+    UNIT_REQUIRE(sample != nullptr);
     for (; f->n < FILES_MAX && files[f->n].era; f->n++) {
         f->files[f->n] = make(&files[f->n], f->n + 1, sample);
         binlog_put(f->store, f->files[f->n], files[f->n].era, 1 << 20, &f->index);
@@ -167,7 +167,7 @@ static int show(struct iterator *r, struct buf *out)
         struct event_gtid g;
         char text[GTID_TEXT_SIZE];
         if (event_is_gtid(ev.type) &&
-            event_gtid_read(iterator_format(r, &fde, &n), ev.bytes, ev.n, &g, NULL) == 0) {
+            event_gtid_read(iterator_format(r, &fde, &n), ev.bytes, ev.n, &g, nullptr) == 0) {
             last = g.gtid;
         } else if (ev.type == EVENT_QUERY) { /* its GTID event must have come too */
             gtid_text(&last, text, sizeof text);
@@ -186,7 +186,7 @@ static void gives(const struct file *files, const char *start, const char *want)
     struct fix f;
     struct buf out;
     struct errmsg em = {""};
-    struct iterator *r = NULL, *next = NULL;
+    struct iterator *r = nullptr, *next = nullptr;
     unsigned number;
     open_fix(&f, files);
     buf_init(&out, 1 << 16);
@@ -342,10 +342,10 @@ static void only_the_new_era_is_left(void)
 /* Appends the GTIDs that a search gets from this place on. */
 static void show_once(struct fix *f, const struct search_place *place, struct buf *out)
 {
-    struct iterator *r = NULL, *next = NULL;
-    int rv = iterator_open_once(&f->sub, place->era, place->file, place->offset, &r, NULL);
+    struct iterator *r = nullptr, *next = nullptr;
+    int rv = iterator_open_once(&f->sub, place->era, place->file, place->offset, &r, nullptr);
     while (!rv && (rv = show(r, out)) == ITERATOR_ERA_END) {
-        rv = iterator_open_next_once(r, &next, NULL);
+        rv = iterator_open_next_once(r, &next, nullptr);
         iterator_close(r);
         r = next;
     }
@@ -394,12 +394,12 @@ static void a_search_enters_an_era_whose_file_is_still_empty(void)
     f.files[f.n++] = b;
     store_file(f.store, ++f.index, 0, 2, b->name, b->state_before);
     test_env_run(f.loop);
-    UNIT_REQUIRE(iterator_open_once(&f.sub, 2, b->name, STORE_MAGIC, &r, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_once(&f.sub, 2, b->name, STORE_MAGIC, &r, nullptr) == 0);
     UNIT_INT(show(r, &out), 0);
 
     struct store_txns txns = binlog_txns(b, STORE_MAGIC, b->n);
     store_write(f.store, ++f.index, STORE_MAGIC, b->bytes + STORE_MAGIC, b->n - STORE_MAGIC, b->n,
-                &txns, NULL, NULL);
+                &txns, nullptr, nullptr);
     test_env_run(f.loop);
     UNIT_INT(show(r, &out), 0);
     UNIT_STR(buf_cstr(&out), "0-2-3 0-2-4");
@@ -456,13 +456,13 @@ static void a_time_is_found_although_eras_overlap_and_times_are_odd(void)
         for (unsigned since = 2; since <= 400; since += 7) {
             LOCAL_BUF(out, 1 << 16);
             unsigned first = 0, want = since + (since % 3 == 0);
-            UNIT_INT(search_time(&f.sub, since, &place, NULL), 0);
+            UNIT_INT(search_time(&f.sub, since, &place, nullptr), 0);
             show_once(&f, &place, &out);
             UNIT_INT(sscanf(buf_cstr(&out), "0-1-%u", &first), 1);
             UNIT_TRUE(first == want || (first == 281 && since > 281));
             UNIT_TRUE(place.is_first == (since == 2));
         }
-        UNIT_INT(search_time(&f.sub, 100000, &place, NULL), 0);
+        UNIT_INT(search_time(&f.sub, 100000, &place, nullptr), 0);
         UNIT_UINT(search_bytes_after(&f.sub, &place), 0);
         close_fix(&f);
     }
@@ -475,11 +475,11 @@ static void gtids_are_found_where_they_are_first(void)
     LOCAL_GTIDS(old) = state_of("0-2-11,0-1-3");
     LOCAL_GTIDS(new) = state_of("0-2-11");
     open_fix(&f, loaded);
-    UNIT_TRUE(!search_gtids(&f.sub, old, &place, NULL) && !strcmp(place.file, "bin.000001"));
-    UNIT_TRUE(!search_gtids(&f.sub, new, &place, NULL) && !strcmp(place.file, "bin.000003"));
+    UNIT_TRUE(!search_gtids(&f.sub, old, &place, nullptr) && !strcmp(place.file, "bin.000001"));
+    UNIT_TRUE(!search_gtids(&f.sub, new, &place, nullptr) && !strcmp(place.file, "bin.000003"));
     close_fix(&f);
     open_fix(&f, loaded + 1);
-    UNIT_INT(search_gtids(&f.sub, old, &place, NULL), ITERATOR_PURGED);
+    UNIT_INT(search_gtids(&f.sub, old, &place, nullptr), ITERATOR_PURGED);
     close_fix(&f);
 }
 

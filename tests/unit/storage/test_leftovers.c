@@ -28,13 +28,13 @@ static void begin(struct rig *rig, const char *name)
 
 static void add_file(struct rig *rig, uint64_t era, const char *name)
 {
-    store_file(rig->store, ++rig->index, 0, era, name, NULL);
+    store_file(rig->store, ++rig->index, 0, era, name, nullptr);
     test_env_run(rig->loop);
 }
 
 static void checkpoint(struct rig *rig)
 {
-    store_checkpoint(rig->store, rig->index, NULL, NULL);
+    store_checkpoint(rig->store, rig->index, nullptr, nullptr);
     test_env_run(rig->loop);
 }
 
@@ -151,7 +151,7 @@ static void what_a_purge_left_is_removed(void)
     test_env_run(rig.loop);
     UNIT_TRUE(!is_there(&rig, "binlog/files.1") && !is_there(&rig, "binlog/1/mysql-bin.000003"));
     char *path = mem_printf("%s/binlog", rig.dir);
-    UNIT_INT(env_replace_file(rig.loop, path, "files.1", old.data, old.len, NULL), 0);
+    UNIT_INT(env_replace_file(rig.loop, path, "files.1", old.data, old.len, nullptr), 0);
     mem_free(path);
     write_file(&rig, "binlog/1/mysql-bin.000003", "\376bin");
     flip(&rig, "binlog/files.1", 33);

@@ -205,7 +205,7 @@ static void an_iterator_of_a_purged_file_reads_on(void)
 static void a_start_in_a_purged_file_is_refused(void)
 {
     struct fix f;
-    struct iterator *r = NULL, *at_end;
+    struct iterator *r = nullptr, *at_end;
     struct errmsg em;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
     uint64_t era, offset;
@@ -237,7 +237,7 @@ static void a_start_in_a_purged_file_is_refused(void)
 static void a_purge_between_two_looks_is_no_damage(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct errmsg em;
     bool refused = false;
     struct gtid_set *none = gtid_set_new(FLAVOUR_MYSQL);
@@ -247,12 +247,12 @@ static void a_purge_between_two_looks_is_no_damage(void)
         int rv = iterator_open_position(&f.sub, 1, files[0]->name, 4, &r, &em);
         UNIT_TRUE(refused ? rv == ITERATOR_UNKNOWN_FILE : rv == 0 || rv == ITERATOR_UNKNOWN_FILE);
         iterator_close(r);
-        r = NULL;
+        r = nullptr;
         refused = refused || rv;
         rv = iterator_open_gtid(&f.sub, none, &r, &em);
         UNIT_INT(rv, refused ? ITERATOR_PURGED : 0);
         iterator_close(r);
-        r = NULL;
+        r = nullptr;
     } while (test_env_step(f.loop));
     UNIT_TRUE(refused);
     gtid_set_free(none);
@@ -264,7 +264,7 @@ static void a_purge_between_two_looks_is_no_damage(void)
 static void damage_of_a_purged_file_is_no_news(void)
 {
     struct fix f;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct errmsg em;
     const struct store_damage *damages;
     open_fix(&f, "no-news", 3);

@@ -47,12 +47,12 @@ static int step(struct telling *t, struct errmsg *em)
     (void)em;
     switch (t->part++) {
     case 0: binlog_put(t->store, files[0], 1, 3000, &t->index); break;
-    case 1: store_checkpoint(t->store, t->index, NULL, NULL); break;
+    case 1: store_checkpoint(t->store, t->index, nullptr, nullptr); break;
     case 2: binlog_put(t->store, files[1], 1, 3000, &t->index); break;
     case 3: binlog_put(t->store, files[2], 2, 3000, &t->index); break;
     case 4: store_reset(t->store, ++t->index, "kept"); break;
     case 5: binlog_put(t->store, files[0], 3, 3000, &t->index); break;
-    default: store_checkpoint(t->store, t->index, NULL, NULL); return 0;
+    default: store_checkpoint(t->store, t->index, nullptr, nullptr); return 0;
     }
     return 1;
 }
@@ -60,7 +60,7 @@ static int step(struct telling *t, struct errmsg *em)
 static void replay(struct env *loop, struct store *store)
 {
     struct telling t = {.loop = loop, .store = store};
-    while (step(&t, NULL)) {
+    while (step(&t, nullptr)) {
         test_env_run(loop);
     }
     test_env_run(loop);
@@ -146,7 +146,7 @@ static void a_failed_call_is_said_and_loses_nothing(void)
 static void put_note(struct env *env, const char *dir, const struct buf *note)
 {
     char *binlog = mem_printf("%s/binlog", dir);
-    UNIT_INT(env_replace_file(env, binlog, "reset", note->data, note->len, NULL), 0);
+    UNIT_INT(env_replace_file(env, binlog, "reset", note->data, note->len, nullptr), 0);
     mem_free(binlog);
 }
 
@@ -171,7 +171,7 @@ static void a_damaged_note_stops_the_start(void)
         note.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         put_note(loop, dir, &note);
         note.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        UNIT_INT(store_open(loop, dir, NULL, &store, &em), E_CORRUPT);
+        UNIT_INT(store_open(loop, dir, nullptr, &store, &em), E_CORRUPT);
     }
     UNIT_TRUE(strstr(em.text, "binlog/reset is damaged") && strstr(em.text, "replace the member"));
     put_note(loop, dir, &note);
@@ -199,7 +199,7 @@ static int read_all(struct iterator *r, uint64_t *bytes)
 {
     struct iterator_event ev;
     int rv;
-    while ((rv = iterator_next(r, &ev, NULL)) == 1) {
+    while ((rv = iterator_next(r, &ev, nullptr)) == 1) {
         *bytes += ev.n;
     }
     return rv;
@@ -219,15 +219,15 @@ static void iterators_are_told(void)
     store_subscribe(store, &sub, worker, changed);
     put(loop, store, 0, 1, &index);
     put(loop, store, 1, 2, &index);
-    UNIT_REQUIRE(iterator_open_position(&sub, 2, files[1]->name, 4, &by_position, NULL) == 0);
-    UNIT_REQUIRE(iterator_open_gtid(&sub, files[1]->state_before, &by_gtid, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_position(&sub, 2, files[1]->name, 4, &by_position, nullptr) == 0);
+    UNIT_REQUIRE(iterator_open_gtid(&sub, files[1]->state_before, &by_gtid, nullptr) == 0);
     store_reset(store, ++index, "kept");
     test_env_run(loop);
     /* The iterator's file is still open, so this is not an error. */
     UNIT_INT(read_all(by_position, &bytes), 0);
     UNIT_UINT(bytes, 0); /* but nothing is visible any more */
-    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, NULL), ITERATOR_NOT_YET);
-    UNIT_INT(iterator_open_gtid(&sub, files[1]->state_before, &none, NULL), ITERATOR_NOT_YET);
+    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, nullptr), ITERATOR_NOT_YET);
+    UNIT_INT(iterator_open_gtid(&sub, files[1]->state_before, &none, nullptr), ITERATOR_NOT_YET);
     put(loop, store, 0, 3, &index);
     /* The new history does not continue the old one. */
     UNIT_INT(read_all(by_position, &bytes), ITERATOR_PURGED);
@@ -235,9 +235,9 @@ static void iterators_are_told(void)
     iterator_where(by_position, &era, &name, &bytes);
     UNIT_UINT(era, 2);
     UNIT_UINT(bytes, files[1]->n);
-    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, NULL),
+    UNIT_INT(iterator_open_position(&sub, 0, files[1]->name, 4, &none, nullptr),
              ITERATOR_UNKNOWN_FILE);
-    UNIT_REQUIRE(iterator_open_position(&sub, 0, files[0]->name, 4, &none, NULL) == 0);
+    UNIT_REQUIRE(iterator_open_position(&sub, 0, files[0]->name, 4, &none, nullptr) == 0);
     iterator_where(none, &era, &name, &bytes);
     UNIT_UINT(era, 3);
     iterator_close(none);

@@ -63,7 +63,7 @@ static void random_pieces_give_the_same_file(void)
         for (uint64_t at = 4; at < b->n;) {
             uint64_t n = 1 + below(below(3) ? 200 : 20000);
             n = n < b->n - at ? n : b->n - at;
-            store_write(store, ++index, at, b->bytes + at, n, binlog_boundary(b, at + n), NULL,
+            store_write(store, ++index, at, b->bytes + at, n, binlog_boundary(b, at + n), nullptr,
                         count, &done);
             wanted++;
             at += n;
@@ -107,12 +107,12 @@ static void adjacent_writes_become_one(void)
     for (size_t i = 0; i < sizeof bytes; i++) {
         bytes[i] = (uint8_t)(i * 31 >> 4);
     }
-    store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
+    store_file(store, 1, 0, 1, "mysql-bin.000001", nullptr);
     test_env_run(loop);
     uint64_t before = test_env_changes(loop);
     for (unsigned i = 0; i < WRITES; i++) {
         orders[i] = (struct order){.next = &next, .mine = i};
-        store_write(store, 2 + i, 4 + i * SIZE, bytes + i * SIZE, SIZE, 4 + i * SIZE, NULL,
+        store_write(store, 2 + i, 4 + i * SIZE, bytes + i * SIZE, SIZE, 4 + i * SIZE, nullptr,
                     note_order, &orders[i]);
     }
     UNIT_UINT(next, 0);
@@ -142,15 +142,15 @@ static void complete_transactions_go_to_the_disk_early(void)
     struct env *loop = test_env_new(1);
     LOCAL_STR(dir) = binlog_dir("early");
     struct store *store = binlog_store(loop, dir);
-    store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
-    store_write(store, 2, 4, bytes, MIB, 4, NULL, NULL, NULL);
+    store_file(store, 1, 0, 1, "mysql-bin.000001", nullptr);
+    store_write(store, 2, 4, bytes, MIB, 4, nullptr, nullptr, nullptr);
     test_env_run(loop);
     UNIT_UINT(test_env_written_behind(loop), 0);
-    store_write(store, 3, 4 + MIB, bytes, MIB, 4 + 2 * MIB, NULL, NULL, NULL);
+    store_write(store, 3, 4 + MIB, bytes, MIB, 4 + 2 * MIB, nullptr, nullptr, nullptr);
     test_env_run(loop);
     UNIT_UINT(test_env_written_behind(loop), 2 * MIB);
-    store_file(store, 4, 0, 1, "mysql-bin.000002", NULL);
-    store_write(store, 5, 4, bytes, MIB, 4 + MIB, NULL, NULL, NULL);
+    store_file(store, 4, 0, 1, "mysql-bin.000002", nullptr);
+    store_write(store, 5, 4, bytes, MIB, 4 + MIB, nullptr, nullptr, nullptr);
     test_env_run(loop);
     UNIT_UINT(test_env_written_behind(loop), 3 * MIB);
     binlog_store_close(loop, store);
@@ -172,7 +172,7 @@ static void rotation_keeps_names_and_sizes(void)
         UNIT_TRUE(binlog_same(loop, dir, 1, b));
         binlog_free(b);
     }
-    store_file(store, ++index, 0, 2, "other.000009", NULL);
+    store_file(store, ++index, 0, 2, "other.000009", nullptr);
     test_env_run(loop);
     UNIT_TRUE(binlog_read(loop, &list, "%s/binlog/1/mysql-bin.index", dir));
     UNIT_STR(buf_cstr(&list), "./mysql-bin.000001\n./mysql-bin.000002\n./mysql-bin.000003\n");
@@ -208,7 +208,7 @@ static void jobs_up_to_the_checkpoint_are_skipped(void)
     UNIT_UINT(store_checkpoint_index(store), index);
     uint64_t before = test_env_changes(loop), again = 0;
     binlog_put(store, b, 1, 1000, &again);
-    store_write(store, again, 4, b->bytes + 4, 10, 4, NULL, count, &done);
+    store_write(store, again, 4, b->bytes + 4, 10, 4, nullptr, count, &done);
     store_checkpoint(store, again, count, &done);
     store_drain(store, count, &done);
     UNIT_UINT(done, 1);
@@ -234,12 +234,13 @@ static void a_late_checkpoint_covers_what_came_before_it(void)
         struct store *store = binlog_store(loop, dir);
         UNIT_UINT(store_checkpoint_index(store), life ? 3 : 0);
         store_file(store, 1, 0, 1, b->name, b->state_before);
-        store_write(store, 2, 4, b->bytes + 4, 1000, binlog_boundary(b, 1004), NULL, NULL, NULL);
-        store_write(store, 3, 1004, b->bytes + 1004, 996, boundary, NULL, NULL, NULL);
-        store_checkpoint(store, 2, NULL, NULL);
+        store_write(store, 2, 4, b->bytes + 4, 1000, binlog_boundary(b, 1004), nullptr, nullptr,
+                    nullptr);
+        store_write(store, 3, 1004, b->bytes + 1004, 996, boundary, nullptr, nullptr, nullptr);
+        store_checkpoint(store, 2, nullptr, nullptr);
         test_env_run(loop);
         UNIT_UINT(store_checkpoint_index(store), 3);
-        store_write(store, 4, 2000, b->bytes + 2000, b->n - 2000, b->n, NULL, NULL, NULL);
+        store_write(store, 4, 2000, b->bytes + 2000, b->n - 2000, b->n, nullptr, nullptr, nullptr);
         test_env_run(loop);
         UNIT_TRUE(binlog_same(loop, dir, 1, b));
         binlog_store_close(loop, store);
@@ -262,9 +263,9 @@ static void a_damaged_list_of_names_is_written_again(void)
     for (uint64_t i = 1; i <= 3; i++) {
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06llu", (unsigned long long)i);
-        store_file(store, i, 0, 1, name, NULL);
+        store_file(store, i, 0, 1, name, nullptr);
     }
-    store_checkpoint(store, 3, NULL, NULL);
+    store_checkpoint(store, 3, nullptr, nullptr);
     binlog_store_close(loop, store);
     for (size_t i = 0; i < sizeof damage / sizeof *damage; i++) {
         UNIT_INT(env_replace_file(loop, era, "mysql-bin.index", damage[i], strlen(damage[i]), &em),
@@ -283,7 +284,7 @@ static void a_damaged_list_of_names_is_written_again(void)
 static int open_fails(struct env *loop, const char *dir, struct errmsg *em)
 {
     struct store *store;
-    int rv = store_open(loop, dir, NULL, &store, em);
+    int rv = store_open(loop, dir, nullptr, &store, em);
     if (!rv) {
         binlog_store_close(loop, store);
     }
@@ -299,8 +300,8 @@ static void damage_is_refused(void)
     struct errmsg em;
     uint64_t index = 0;
     binlog_put(store, b, 1, 1000, &index);
-    store_checkpoint(store, index, NULL, NULL);
-    store_file(store, ++index, 0, 1, "mysql-bin.000003", NULL);
+    store_checkpoint(store, index, nullptr, nullptr);
+    store_file(store, ++index, 0, 1, "mysql-bin.000003", nullptr);
     binlog_store_close(loop, store);
     char *path = mem_printf("%s/binlog/1/mysql-bin.000002", dir),
          *later = mem_printf("%s/binlog/1/mysql-bin.000003", dir);
@@ -308,17 +309,17 @@ static void damage_is_refused(void)
 
     UNIT_REQUIRE(rename(path, away) == 0);
     UNIT_INT(open_fails(loop, dir, &em), E_CORRUPT);
-    UNIT_TRUE(strstr(em.text, "mysql-bin.000002 is missing") != NULL);
+    UNIT_TRUE(strstr(em.text, "mysql-bin.000002 is missing") != nullptr);
     UNIT_REQUIRE(rename(away, path) == 0);
     UNIT_REQUIRE(truncate(path, (off_t)b->n - 1) == 0);
     UNIT_INT(open_fails(loop, dir, &em), E_CORRUPT);
-    UNIT_TRUE(strstr(em.text, "according to the checkpoint") != NULL);
+    UNIT_TRUE(strstr(em.text, "according to the checkpoint") != nullptr);
     UNIT_INT(access(later, F_OK), 0); /* nothing was changed */
     UNIT_REQUIRE(truncate(path, (off_t)b->n) == 0);
 
     UNIT_REQUIRE(rename(checkpoint, away) == 0);
     UNIT_INT(open_fails(loop, dir, &em), E_CORRUPT);
-    UNIT_TRUE(strstr(em.text, "checkpoint is missing") != NULL);
+    UNIT_TRUE(strstr(em.text, "checkpoint is missing") != nullptr);
     UNIT_REQUIRE(rename(away, checkpoint) == 0);
     UNIT_REQUIRE(truncate(path, (off_t)b->n + 5) == 0);
     UNIT_INT(open_fails(loop, dir, &em), 0);
@@ -348,7 +349,7 @@ static void checkpoint_survives_no_flipped_bit(void)
     buf_init(&out, 1 << 20);
     checkpoint_encode(&cp, &out);
     UNIT_UINT(out.len, CHECKPOINT_SIZE);
-    UNIT_INT(checkpoint_decode(&back, out.data, out.len, NULL), 0);
+    UNIT_INT(checkpoint_decode(&back, out.data, out.len, nullptr), 0);
     UNIT_UINT(back.index, 77);
     UNIT_UINT(back.boundary, 40);
     UNIT_TRUE(back.n == 2 && back.size == 50 && back.list == 1 && back.list_bytes == 90 &&
@@ -356,17 +357,18 @@ static void checkpoint_survives_no_flipped_bit(void)
     bool refused = true;
     for (size_t bit = 0; bit < out.len * 8; bit++) {
         out.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        refused = refused && checkpoint_decode(&back, out.data, out.len, NULL) != 0 && back.n == 0;
+        refused = refused && checkpoint_decode(&back, out.data, out.len, nullptr) != 0 &&
+                  back.n == 0;
         out.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     for (size_t n = 0; n < out.len; n++) {
-        refused = refused && checkpoint_decode(&back, out.data, n, NULL) != 0;
+        refused = refused && checkpoint_decode(&back, out.data, n, nullptr) != 0;
     }
     UNIT_TRUE(refused);
     out.data[4] = 99;
-    UNIT_INT(checkpoint_decode(&back, out.data, out.len, NULL), E_CORRUPT);
+    UNIT_INT(checkpoint_decode(&back, out.data, out.len, nullptr), E_CORRUPT);
     out.data[out.len - 1]++; /* a newer program also writes another checksum */
-    UNIT_INT(checkpoint_decode(&back, out.data, out.len, NULL), E_VERSION);
+    UNIT_INT(checkpoint_decode(&back, out.data, out.len, nullptr), E_VERSION);
     buf_free(&out);
 }
 
@@ -409,17 +411,17 @@ static void a_name_may_say_its_era(void)
 
 static void wrong_offset(struct store *store)
 {
-    store_write(store, 3, 15, (const uint8_t *)"x", 1, 14, NULL, NULL, NULL);
+    store_write(store, 3, 15, (const uint8_t *)"x", 1, 14, nullptr, nullptr, nullptr);
 }
 
 static void boundary_beyond(struct store *store)
 {
-    store_write(store, 3, 14, (const uint8_t *)"x", 1, 16, NULL, NULL, NULL);
+    store_write(store, 3, 14, (const uint8_t *)"x", 1, 16, nullptr, nullptr, nullptr);
 }
 
 static void boundary_back(struct store *store)
 {
-    store_write(store, 3, 14, (const uint8_t *)"x", 1, 11, NULL, NULL, NULL);
+    store_write(store, 3, 14, (const uint8_t *)"x", 1, 11, nullptr, nullptr, nullptr);
 }
 
 static void cut_of_what_was_seen(struct store *store)
@@ -434,24 +436,24 @@ static void index_goes_back(struct store *store)
 
 static void job_after_its_checkpoint(struct store *store)
 {
-    store_checkpoint(store, 2, NULL, NULL);
-    store_write(store, 2, 14, (const uint8_t *)"x", 1, 12, NULL, NULL, NULL);
+    store_checkpoint(store, 2, nullptr, nullptr);
+    store_write(store, 2, 14, (const uint8_t *)"x", 1, 12, nullptr, nullptr, nullptr);
 }
 
 static void file_after_a_torn_one(struct store *store)
 {
-    store_file(store, 3, 0, 1, "mysql-bin.000002", NULL);
+    store_file(store, 3, 0, 1, "mysql-bin.000002", nullptr);
 }
 
 static void file_twice(struct store *store)
 {
     store_cut(store, 3, 12);
-    store_file(store, 4, 0, 1, "mysql-bin.000001", NULL);
+    store_file(store, 4, 0, 1, "mysql-bin.000001", nullptr);
 }
 
 static void file_elsewhere(struct store *store)
 {
-    store_file(store, 3, 0, 1, "../../mysql-bin.000002", NULL);
+    store_file(store, 3, 0, 1, "../../mysql-bin.000002", nullptr);
 }
 
 /* Creates a file of 14 bytes, of which 12 are complete transactions, and then calls
@@ -466,11 +468,11 @@ static bool dies_with(void (*contradict)(struct store *store), const char *text)
         struct store *store;
         struct env *loop = test_env_new(1);
         test_env_fatal_to(loop, fds[1]);
-        if (store_open(loop, dir, NULL, &store, NULL)) {
+        if (store_open(loop, dir, nullptr, &store, nullptr)) {
             _exit(80);
         }
-        store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
-        store_write(store, 2, 4, (const uint8_t *)"0123456789", 10, 12, NULL, NULL, NULL);
+        store_file(store, 1, 0, 1, "mysql-bin.000001", nullptr);
+        store_write(store, 2, 4, (const uint8_t *)"0123456789", 10, 12, nullptr, nullptr, nullptr);
         contradict(store);
         test_env_run(loop);
         _exit(0);
@@ -556,44 +558,44 @@ static void subscribers_see_what_is_whole(void)
     a.sub.owner = &a;
     b.sub.owner = &b;
     store_subscribe(store, &a.sub, worker, changed);
-    UNIT_TRUE(a.sub.fileset == NULL);
+    UNIT_TRUE(a.sub.fileset == nullptr);
     test_env_run(loop);
     UNIT_UINT(a.changes, 1);
-    UNIT_REQUIRE(a.sub.fileset != NULL);
+    UNIT_REQUIRE(a.sub.fileset != nullptr);
     UNIT_STR(list(&a, 0, &text), "");
 
-    store_file(store, 1, 0, 1, "mysql-bin.000001", NULL);
-    store_write(store, 2, 4, bytes, 50, 30, NULL, NULL, NULL);
+    store_file(store, 1, 0, 1, "mysql-bin.000001", nullptr);
+    store_write(store, 2, 4, bytes, 50, 30, nullptr, nullptr, nullptr);
     test_env_run(loop);
     UNIT_STR(list(&a, 0, &text), "1/mysql-bin.000001 30\n");
     unsigned before = a.changes;
     /* No further transaction is complete. */
-    store_write(store, 3, 54, bytes, 20, 30, NULL, NULL, NULL);
+    store_write(store, 3, 54, bytes, 20, 30, nullptr, nullptr, nullptr);
     test_env_run(loop);
     UNIT_UINT(a.changes, before);
     store_subscribe(store, &b.sub, loop, changed);
     store_cut(store, 4, 30);
-    store_file(store, 5, 0, 1, "mysql-bin.000002", NULL);
-    store_file(store, 6, 0, 2, "mysql-bin.000001", NULL);
+    store_file(store, 5, 0, 1, "mysql-bin.000002", nullptr);
+    store_file(store, 6, 0, 2, "mysql-bin.000001", nullptr);
     test_env_run(loop);
     UNIT_STR(list(&a, 0, &text), "2/mysql-bin.000001 4\n");
     UNIT_STR(list(&a, 1, &text), "1/mysql-bin.000001 30\n1/mysql-bin.000002 4\n");
     UNIT_STR(list(&b, 1, &text), "1/mysql-bin.000001 30\n1/mysql-bin.000002 4\n");
     struct fileset_entry entry;
-    UNIT_REQUIRE(fileset_find(b.sub.fileset, 0, "mysql-bin.000001", &entry, NULL) == 0);
+    UNIT_REQUIRE(fileset_find(b.sub.fileset, 0, "mysql-bin.000001", &entry, nullptr) == 0);
     UNIT_TRUE(entry.file->era == 2 && entry.file->follows_era &&
               entry.file == fileset_newest(b.sub.fileset)->file);
     fileset_entry_drop(&entry);
-    UNIT_REQUIRE(fileset_find(b.sub.fileset, 1, "mysql-bin.000001", &entry, NULL) == 0);
+    UNIT_REQUIRE(fileset_find(b.sub.fileset, 1, "mysql-bin.000001", &entry, nullptr) == 0);
     UNIT_TRUE(entry.sealed && entry.size == 30 && !entry.file->follows_era &&
               entry.file->ordinal == 1);
     fileset_entry_drop(&entry);
-    UNIT_INT(fileset_find(b.sub.fileset, 2, "mysql-bin.000002", &entry, NULL), E_NOTFOUND);
-    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 0, &entry, NULL), E_NOTFOUND);
-    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 4, &entry, NULL), E_NOTFOUND);
+    UNIT_INT(fileset_find(b.sub.fileset, 2, "mysql-bin.000002", &entry, nullptr), E_NOTFOUND);
+    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 0, &entry, nullptr), E_NOTFOUND);
+    UNIT_INT(fileset_by_ordinal(b.sub.fileset, 4, &entry, nullptr), E_NOTFOUND);
 
     before = b.changes;
-    store_write(store, 7, 4, bytes, 50, 54, NULL, NULL, NULL);
+    store_write(store, 7, 4, bytes, 50, 54, nullptr, nullptr, nullptr);
     store_unsubscribe(&b.sub, gone);
     UNIT_TRUE(!b.left);
     struct fileset *kept = fileset_ref(a.sub.fileset);
@@ -628,7 +630,7 @@ static void changed_while_busy(struct store_sub *sub)
     (void)store_sub_visible_end(sub, &end, &b->seen);
     if (b->more) {
         b->more = false;
-        store_write(b->store, 2, 4, bytes, 10, 14, NULL, NULL, NULL);
+        store_write(b->store, 2, 4, bytes, 10, 14, nullptr, nullptr, nullptr);
         uint64_t seen = b->seen;
         while (seen == b->seen && test_env_step(b->loop)) {
         }
@@ -649,7 +651,7 @@ static void no_change_is_missed(void)
     store_subscribe(b.store, &b.sub, test_env_worker(loop, "serve0"), changed_while_busy);
     test_env_run(loop);
     b.more = true;
-    store_file(b.store, 1, 0, 1, "mysql-bin.000001", NULL);
+    store_file(b.store, 1, 0, 1, "mysql-bin.000001", nullptr);
     test_env_run(loop);
     UNIT_UINT(b.seen, 14);
     store_unsubscribe(&b.sub, busy_left);

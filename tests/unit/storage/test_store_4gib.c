@@ -97,22 +97,22 @@ static void write_all(struct rig *rig)
     struct store_txn huge = {.end = rig->from + rig->shift};
     uint8_t *zeros = mem_array(PIECE, 1);
     store_file(rig->store, ++rig->index, 0, 1, b->name, b->state_before);
-    store_write(rig->store, ++rig->index, 4, b->bytes + 4, rig->from - 4, rig->from, &before, NULL,
-                NULL);
+    store_write(rig->store, ++rig->index, 4, b->bytes + 4, rig->from - 4, rig->from, &before,
+                nullptr, nullptr);
     test_env_run(rig->loop);
     for (uint64_t at = rig->from; at < huge.end;) {
         size_t n = huge.end - at < PIECE ? (size_t)(huge.end - at) : PIECE;
         bool whole = at + n == huge.end;
         struct store_txns txns = one_txn(&huge, whole);
         store_write(rig->store, ++rig->index, at, zeros, n, whole ? huge.end : rig->from, &txns,
-                    NULL, NULL);
+                    nullptr, nullptr);
         test_env_run(rig->loop);
         at += n;
     }
     mem_free(zeros);
     struct store_txns after = one_txn(rig->moved, b->n_txns - rig->last - 1);
     store_write(rig->store, ++rig->index, huge.end, b->bytes + rig->from, b->n - rig->from,
-                b->n + rig->shift, &after, NULL, NULL);
+                b->n + rig->shift, &after, nullptr, nullptr);
     test_env_run(rig->loop);
 }
 
@@ -182,7 +182,7 @@ static void check_iterators(struct rig *rig)
     unsigned below = 0, above = 0;
     struct gtid_set *have = gtid_set_copy(b->state_before);
     for (size_t i = 0, txn = 0; i < b->n_events; i++) {
-        struct iterator *r = NULL;
+        struct iterator *r = nullptr;
         struct errmsg em = {""};
         uint64_t at = b->events[i].start + rig->shift;
         for (; txn < b->n_txns && b->txns[txn].end <= b->events[i].start; txn++) {
@@ -227,25 +227,26 @@ static void a_file_goes_beyond_4_gib(void)
     UNIT_TRUE(whole > LINE && rig.from + rig.shift < LINE);
     UNIT_UINT(end_of(&rig), whole);
     check_iterators(&rig);
-    store_checkpoint(rig.store, rig.index, NULL, NULL);
+    store_checkpoint(rig.store, rig.index, nullptr, nullptr);
     test_env_run(rig.loop);
     uint64_t checkpoint = rig.index;
     /* Only the beginning of a transaction. */
-    store_write(rig.store, ++rig.index, whole, rig.b->bytes + rig.from, 60, whole, NULL, NULL,
-                NULL);
+    store_write(rig.store, ++rig.index, whole, rig.b->bytes + rig.from, 60, whole, nullptr, nullptr,
+                nullptr);
     close_store(&rig);
     open_store(&rig); /* the start cuts the file to the checkpoint */
     UNIT_UINT(store_checkpoint_index(rig.store), checkpoint);
     UNIT_UINT(end_of(&rig), whole);
     check_iterators(&rig);
-    store_write(rig.store, rig.index, whole, rig.b->bytes + rig.from, 60, whole, NULL, NULL, NULL);
+    store_write(rig.store, rig.index, whole, rig.b->bytes + rig.from, 60, whole, nullptr, nullptr,
+                nullptr);
     store_cut(rig.store, ++rig.index, whole);
-    store_file(rig.store, ++rig.index, 0, 1, "mysql-bin.000002", NULL);
+    store_file(rig.store, ++rig.index, 0, 1, "mysql-bin.000002", nullptr);
     test_env_run(rig.loop);
     (void)end_of(&rig); /* gets the newest file set */
     UNIT_TRUE(fileset_sealed_size(rig.sub.fileset, 1, &size));
     UNIT_UINT(size, whole);
-    store_checkpoint(rig.store, rig.index, NULL, NULL);
+    store_checkpoint(rig.store, rig.index, nullptr, nullptr);
     close_store(&rig);
     open_store(&rig); /* now the size comes from the list of files */
     UNIT_TRUE(fileset_sealed_size(rig.sub.fileset, 1, &size));

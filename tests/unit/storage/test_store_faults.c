@@ -108,7 +108,7 @@ static uint64_t calls_of_a_start(unsigned n, uint64_t *reads)
         snprintf(name, sizeof name, "mysql-bin.%06u", i);
         store_file(store, ++index, 0, 1 + i / (n / 2 + 1), name, held);
     }
-    store_checkpoint(store, index, NULL, NULL);
+    store_checkpoint(store, index, nullptr, nullptr);
     test_env_run(loop);
     store_file(store, ++index, 0, 3, "later.000001", held); /* the start must remove this file */
     binlog_store_close(loop, store);

@@ -74,7 +74,7 @@ static void begin(struct rig *rig, const char *name, bool bare)
         snprintf(rig->b[i]->name, sizeof rig->b[i]->name, "mysql-bin.%06u", i + 1);
         binlog_put(store, rig->b[i], 1 + i / 2, 1000, &index);
     }
-    store_checkpoint(store, index, NULL, NULL);
+    store_checkpoint(store, index, nullptr, nullptr);
     binlog_store_close(rig->loop, store);
     for (size_t i = 0; i < KINDS; i++) {
         UNIT_TRUE(binlog_read(rig->loop, &rig->was[i], "%s/%s", rig->dir, kinds[i].path));
@@ -182,15 +182,15 @@ static bool pieces_are_as_written(const struct rig *rig, struct store_sub *sub, 
     const uint8_t *bytes;
     size_t n;
     bool same = true;
-    if (iterator_open_position(sub, 1, b->name, 4, &r, NULL)) {
+    if (iterator_open_position(sub, 1, b->name, 4, &r, nullptr)) {
         return true;
     }
     iterator_cut_large(r, 40);
-    for (int rv = iterator_next(r, &ev, NULL); rv == 1;
-         rv = rv ? rv : iterator_next(r, &ev, NULL)) {
+    for (int rv = iterator_next(r, &ev, nullptr); rv == 1;
+         rv = rv ? rv : iterator_next(r, &ev, nullptr)) {
         rv = strcmp(ev.file, b->name) ? -1 : 0;
         for (uint64_t at = ev.start; ev.in_pieces && at < ev.end && !rv; at += n) {
-            rv = iterator_next_piece(r, 16, &bytes, &n, NULL);
+            rv = iterator_next_piece(r, 16, &bytes, &n, nullptr);
             same = same && (rv || memcmp(bytes, b->bytes + at, n) == 0);
         }
     }
@@ -287,7 +287,7 @@ static bool flip_once(struct rig *rig, size_t kind, uint64_t at, unsigned bit)
     if (rv) {
         ok = kinds[kind].effect == REFUSED && strstr(em.text, kinds[kind].path);
         ok = ok &&
-             (rv == E_CORRUPT ? strstr(em.text, "replace the member") != NULL : rv == E_VERSION);
+             (rv == E_CORRUPT ? strstr(em.text, "replace the member") != nullptr : rv == E_VERSION);
     } else {
         ok = kinds[kind].effect != REFUSED && judge(rig, kind, store);
         binlog_store_close(rig->loop, store);
@@ -355,7 +355,7 @@ static void no_flipped_bit_of_a_snapshot_is_taken(void)
         file.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
         int rv = snapshot_read(env, dir, SNAPSHOT_FILE, &back, &em);
         taken += rv != E_CORRUPT && rv != E_VERSION;
-        untold += strstr(em.text, path) == NULL ||
+        untold += strstr(em.text, path) == nullptr ||
                   (rv == E_CORRUPT && !strstr(em.text, "is damaged"));
     }
     for (size_t n = 0; n < file.len; n += 3) {

@@ -88,7 +88,7 @@ static void verify_done(void *owner)
     if (written < FILES) {
         begin_verify();
     } else if (ready_count == WORKERS) {
-        store_close(store, closed, NULL);
+        store_close(store, closed, nullptr);
     }
 }
 
@@ -99,15 +99,15 @@ static void begin_verify(void)
     struct verify_file file = {
         .era = 1, .name = "mysql-bin.000002", .size = samples_97[1]->n, .sealed = true};
     verifying = true;
-    UNIT_REQUIRE(
-        verify_begin(env, store, &file, 1, 1 << 20, false, &handler, NULL, &verify, NULL) == 0);
+    UNIT_REQUIRE(verify_begin(env, store, &file, 1, 1 << 20, false, &handler, nullptr, &verify,
+                              nullptr) == 0);
 }
 
 static void followed(struct env_msg *msg)
 {
     (void)msg;
     if (++ready_count == WORKERS && !verifying) {
-        store_close(store, closed, NULL);
+        store_close(store, closed, nullptr);
     }
 }
 
@@ -205,7 +205,7 @@ static void write_more(struct env_msg *msg)
     snprintf(b->name, sizeof b->name, "mysql-bin.%06u", ++written);
     binlog_put(store, b, 1, 300 + written * 37, &at_index);
     /* Part of a transaction that the source then loses. */
-    store_write(store, ++at_index, b->n, b->bytes + 4, 90, b->n, NULL, NULL, NULL);
+    store_write(store, ++at_index, b->n, b->bytes + 4, 90, b->n, nullptr, nullptr, nullptr);
     store_cut(store, ++at_index, b->n);
     if (written == 10) {
         begin_verify();
@@ -215,11 +215,11 @@ static void write_more(struct env_msg *msg)
         atomic_store(&index_removed, true);
     }
     if (written % 7 == 0) {
-        store_checkpoint(store, at_index, NULL, NULL);
+        store_checkpoint(store, at_index, nullptr, nullptr);
     }
     (void)msg;
     if (written < FILES) {
-        store_drain(store, written_some, NULL);
+        store_drain(store, written_some, nullptr);
     }
 }
 
@@ -298,7 +298,7 @@ static void visitor_ready(struct env_msg *msg)
 {
     (void)msg;
     if (++ready_count == WORKERS) {
-        store_close(store, closed, NULL);
+        store_close(store, closed, nullptr);
     }
 }
 
@@ -324,7 +324,7 @@ static void visit(struct env_msg *msg)
 {
     struct visitor *c = CONTAINER_OF(msg, struct visitor, again);
     struct fileset_entry oldest;
-    struct iterator *r = NULL;
+    struct iterator *r = nullptr;
     struct errmsg em = {""};
     if (c->sub.fileset && fileset_at(c->sub.fileset, 0, &oldest, &em) == 0) {
         int rv = iterator_open_position(&c->sub, oldest.file->era, oldest.file->name, 4, &r, &em);
@@ -367,16 +367,16 @@ static void purge_more(struct env_msg *msg)
     struct binlog *b = samples_97[0];
     (void)msg;
     snprintf(b->name, sizeof b->name, "mysql-bin.%06u", ++written);
-    store_file(store, ++at_index, 0, 1, b->name, NULL);
-    store_write(store, ++at_index, 4, b->bytes + 4, b->events[1].end - 4, b->events[1].end, NULL,
-                NULL, NULL);
+    store_file(store, ++at_index, 0, 1, b->name, nullptr);
+    store_write(store, ++at_index, 4, b->bytes + 4, b->events[1].end - 4, b->events[1].end, nullptr,
+                nullptr, nullptr);
     if (written > 2) {
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06u", written - 1);
         store_purge(store, ++at_index, 1, name, (struct filelist_kept){});
     }
     if (written < PURGES) {
-        store_drain(store, purged_some, NULL);
+        store_drain(store, purged_some, nullptr);
     } else {
         atomic_store(&purges_over, true);
     }
@@ -399,7 +399,7 @@ static void a_purge_beside_iterators_is_no_damage(void)
     written = ready_count = 0;
     at_index = 0;
     samples_97[0] = binlog_load("mysql-9.7-all-events", "mysql-bin.000001");
-    UNIT_REQUIRE(store_open(env, dir, NULL, &store, &em) == 0);
+    UNIT_REQUIRE(store_open(env, dir, nullptr, &store, &em) == 0);
     for (unsigned i = 0; i < WORKERS; i++) {
         visitors[i].start.run = visitor_start;
         UNIT_REQUIRE(env_spawn(env, "serve", &visitors[i].worker) == 0);

@@ -88,7 +88,7 @@ struct ran cli_run(const char *input, ...)
 
 bool cli_has(struct buf *b, const char *text)
 {
-    bool found = text[0] ? strstr(buf_cstr(b), text) != NULL : b->len == 0;
+    bool found = text[0] ? strstr(buf_cstr(b), text) != nullptr : b->len == 0;
     if (!found) {
         printf("wanted \"%s\" in:\n%s\n", text, buf_cstr(b));
     }

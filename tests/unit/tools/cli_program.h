@@ -37,7 +37,7 @@ void cli_expect_log(const struct fake_node *node, const char *want);
 #define START(node, ...) \
     static const struct fake_answer answers_[] = {__VA_ARGS__}; \
     struct fake_node node; \
-    fake_node_start(&node, answers_, sizeof answers_ / sizeof answers_[0], false, NULL)
+    fake_node_start(&node, answers_, sizeof answers_ / sizeof answers_[0], false, nullptr)
 
 #define STATUS_ROWS \
     "Variable_name\tValue\nHoldfast_protected\tno\nHoldfast_protected_reason\tone voter, no redundancy\n" \

@@ -56,7 +56,7 @@ static bool next(int fd, struct wire *w, struct packet *p)
 {
     uint8_t chunk[4096];
     for (;;) {
-        int rv = wire_next(w, p, NULL);
+        int rv = wire_next(w, p, nullptr);
         flush(fd, w);
         if (rv) {
             return rv == 1;
@@ -65,7 +65,7 @@ static bool next(int fd, struct wire *w, struct packet *p)
         if (n <= 0) {
             return false;
         }
-        wire_feed(w, chunk, (size_t)n, NULL);
+        wire_feed(w, chunk, (size_t)n, nullptr);
     }
 }
 
@@ -118,10 +118,10 @@ static void put_rows(struct wire *w, uint32_t caps, const char *answer, enum ans
     while ((line = strsep(&lines, "\n"))) {
         rowset_row(&rs);
         while ((cell = strsep(&line, "\t"))) {
-            rowset_str(&rs, strcmp(cell, "\\N") == 0 ? NULL : cell);
+            rowset_str(&rs, strcmp(cell, "\\N") == 0 ? nullptr : cell);
         }
         for (size_t i = given; i < ncols; i++) {
-            rowset_str(&rs, NULL);
+            rowset_str(&rs, nullptr);
         }
     }
     rowset_end(&rs);
@@ -138,12 +138,12 @@ static bool put_answer(struct wire *w, uint32_t caps, const char *answer, enum a
         put_rows(w, caps, "", kind);
     } else if (strncmp(answer, "OK", 2) == 0) {
         struct ok_info ok = {.status = STATUS_AUTOCOMMIT,
-                             .warnings = (uint16_t)strtoul(answer + 2, NULL, 10)};
+                             .warnings = (uint16_t)strtoul(answer + 2, nullptr, 10)};
         put_ok_info(w, caps, &ok);
     } else if (strncmp(answer, "ERR ", 4) == 0) {
         char *text;
         unsigned code = (unsigned)strtoul(answer + 4, &text, 10);
-        put_err_text(w, code, NULL, text + 1);
+        put_err_text(w, code, nullptr, text + 1);
     } else if (strcmp(answer, "HANG") == 0) {
         for (;;) {
             pause();
@@ -175,7 +175,7 @@ static void commands(const struct server *s, int fd, struct wire *w, uint32_t ca
     for (;;) {
         wire_seq_reset(w);
         if (!next(fd, w, &p) || packet_kind(&p) != COM_QUERY ||
-            command_query(&p, caps, &text, &n, NULL)) {
+            command_query(&p, caps, &text, &n, nullptr)) {
             return;
         }
         note(s->log, text, n);
@@ -205,7 +205,7 @@ static void session(const struct server *s, int fd)
     int rv = SERVER_AUTH_MORE;
     server_auth_start(auth, w);
     while (rv == SERVER_AUTH_MORE && next(fd, w, &p)) {
-        rv = server_auth_packet(auth, w, &p, NULL);
+        rv = server_auth_packet(auth, w, &p, nullptr);
         flush(fd, w);
     }
     if (rv == SERVER_AUTH_DONE) {
@@ -222,12 +222,12 @@ static struct tls_ctx *own_tls(const char *certificate)
     struct errmsg em;
     buf_init(&cert, 65536);
     buf_init(&key, 65536);
-    UNIT_REQUIRE(tls_self_signed(names, 1, time(NULL), 1, &cert, &key, &em) == 0);
+    UNIT_REQUIRE(tls_self_signed(names, 1, time(nullptr), 1, &cert, &key, &em) == 0);
     struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
     struct tls_ctx *tls = tls_server_ctx(&files, &em);
-    UNIT_REQUIRE(tls != NULL);
+    UNIT_REQUIRE(tls != nullptr);
     FILE *file = fopen(certificate, "w");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     fputs(buf_cstr(&cert), file);
     fclose(file);
     buf_free(&cert);
@@ -261,12 +261,12 @@ void fake_node_start(struct fake_node *node, const struct fake_answer *answers, 
     snprintf(node->socket, sizeof node->socket, "%.80s/s%u", unit_tmpdir(), ++count);
     snprintf(node->log, sizeof node->log, "%.80s/log%u", unit_tmpdir(), count);
     struct server s = {.answers = answers, .n = n, .tcp = tcp, .log = node->log};
-    s.tls = certificate ? own_tls(certificate) : NULL;
+    s.tls = certificate ? own_tls(certificate) : nullptr;
     int fd = listen_on(node, tcp);
     node->pid = fork();
     UNIT_REQUIRE(node->pid >= 0);
     while (node->pid == 0) {
-        int one = accept(fd, NULL, NULL);
+        int one = accept(fd, nullptr, nullptr);
         if (one >= 0) {
             session(&s, one);
             close(one);
@@ -279,7 +279,7 @@ void fake_node_start(struct fake_node *node, const struct fake_answer *answers, 
 void fake_node_stop(struct fake_node *node)
 {
     kill(node->pid, SIGKILL);
-    waitpid(node->pid, NULL, 0);
+    waitpid(node->pid, nullptr, 0);
     unlink(node->socket);
     unlink(node->log);
 }

@@ -25,7 +25,7 @@ void made_bytes(unsigned number, uint64_t size, struct buf *out)
 static struct gtid_set *made_state(unsigned number)
 {
     struct gtid last = {.flavour = FLAVOUR_MARIADB, .server = 1, .gno = 10 * (uint64_t)number};
-    struct gtid_set *set = number ? gtid_set_new(FLAVOUR_MARIADB) : NULL;
+    struct gtid_set *set = number ? gtid_set_new(FLAVOUR_MARIADB) : nullptr;
     if (set) {
         gtid_set_add(set, &last);
     }

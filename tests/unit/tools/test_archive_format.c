@@ -21,7 +21,7 @@
 #define KEY "9f2c41d07be85a3306c4f19d72ab58e0c3176d94fa2085be4d61c90a37e2b7f8"
 
 static struct errmsg em;
-static const struct cipher PLAIN, SECRET = {{1, 2, 3}, "0123456789abcdef", NULL};
+static const struct cipher PLAIN, SECRET = {{1, 2, 3}, "0123456789abcdef", nullptr};
 
 static struct span span_of(const struct buf *b)
 {
@@ -149,7 +149,7 @@ static void a_mariadb_state_survives_exactly(void)
 {
     static const char state[] = "0-0-40,0-7-12,0-2-9,1-3-5,1-0-8";
     struct archive_file file = made_description(1, 10), back;
-    gtid_set_parse(file.after, state, strlen(state), NULL);
+    gtid_set_parse(file.after, state, strlen(state), nullptr);
     LOCAL_BUF(bytes, OBJECT_MAX);
     LOCAL_BUF(text, OBJECT_MAX);
     description_encode(&file, &bytes);
@@ -252,11 +252,11 @@ static void only_a_complete_page_counts(void)
     UNIT_STR(buf_cstr(&keys), "k=7 f/=0 ");
     UNIT_STR(next, "a&+");
     for (size_t n = 0; n < strlen(page); n++) {
-        UNIT_TRUE(!s3_read_page((struct span){(const uint8_t *)page, n}, NULL, NULL, next));
+        UNIT_TRUE(!s3_read_page((struct span){(const uint8_t *)page, n}, nullptr, nullptr, next));
     }
     UNIT_TRUE(!s3_read_page(
-        text_of("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"), NULL, NULL,
-        next));
+        text_of("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"), nullptr,
+        nullptr, next));
 }
 
 /* ---- an archive in a directory ---- */
@@ -372,9 +372,9 @@ static void verify_finds_objects_that_do_not_fit_together(void)
         files[i] = made_description(i + 1, 100);
     }
     files[0].sum++;
-    gtid_set_parse(files[1].before, "0-1-11", 6, NULL);
-    gtid_set_parse(files[2].before, "0-1-20,0-0-20", 13, NULL); /* a mark is no gap */
-    files[4].previous.era = 0;                                  /* nor is a source reset */
+    gtid_set_parse(files[1].before, "0-1-11", 6, nullptr);
+    gtid_set_parse(files[2].before, "0-1-20,0-0-20", 13, nullptr); /* a mark is no gap */
+    files[4].previous.era = 0;                                     /* nor is a source reset */
     gtid_set_clear(files[4].before);
     LOCAL_BUF(bytes, OBJECT_MAX);
     made_bytes(4, 100, &bytes);

@@ -63,9 +63,9 @@ static bool page_is_believed(uid_t user)
     CU_ASSERT_FATAL(!seteuid(user));
     int id = shmget(IPC_PRIVATE, PAGE_BYTES, IPC_CREAT | 0666);
     CU_ASSERT_FATAL(!seteuid(own) && id >= 0);
-    struct page *made = shmat(id, NULL, 0);
+    struct page *made = shmat(id, nullptr, 0);
     made->magic = PAGE_MAGIC;
-    (void)shmctl(id, IPC_RMID, NULL);
+    (void)shmctl(id, IPC_RMID, nullptr);
     LOCAL_PAGE(found) = barrier_attach(getpid());
     (void)shmdt(made);
     return found;

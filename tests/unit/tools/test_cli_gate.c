@@ -34,7 +34,7 @@ static void put_text(const char *name, const char *text)
 static void make_server(const char *mark, const char *options)
 {
     snprintf(dir, sizeof dir, "%.150s/gate.XXXXXX", unit_tmpdir());
-    UNIT_REQUIRE(mkdtemp(dir) != NULL);
+    UNIT_REQUIRE(mkdtemp(dir) != nullptr);
     snprintf(config, sizeof config, "%s/my.cnf", dir);
     LOCAL_STR(text) = mem_printf("[mysqld]\ndatadir = %s\n%s\n", dir, options);
     put_text("my.cnf", text);
@@ -69,12 +69,12 @@ static bool init_file_has(const char *text)
     LOCAL_STR(path) = mem_printf("%s/holdfast-gate.sql", dir);
     LOCAL_BUF(content, 1 << 20);
     cli_slurp(open(path, O_RDONLY), &content);
-    return strstr(buf_cstr(&content), text) != NULL;
+    return strstr(buf_cstr(&content), text) != nullptr;
 }
 
 static struct ran pass_gate(const struct fake_node *node)
 {
-    return cli_run("", "-S", node->socket, "gate", "run", "--server-config", config, NULL);
+    return cli_run("", "-S", node->socket, "gate", "run", "--server-config", config, nullptr);
 }
 
 static void the_binlog_tells_the_server_id_and_a_crash(void)
@@ -140,7 +140,7 @@ static void persisted_variables_beat_the_command_line_which_beats_the_file(void)
         "\"offline_mode\": {\"Value\": \"ON\", \"Metadata\": {}}}}");
     struct ran r = cli_run("", "-S", node.socket, "gate", "run", "--server-config", config, "--",
                            "echo", "--server-id", "9", "--skip-read-only", "--super-read-only",
-                           "--event-scheduler=DISABLED", "-psecret", NULL);
+                           "--event-scheduler=DISABLED", "-psecret", nullptr);
     UNIT_TRUE(cli_has(&r.out, "Server 9 "));
     EXPECT(r, 0, "-psecret --init-file=", "");
     UNIT_TRUE(init_file_has("offline_mode = ON") && !init_file_has("read_only = ON") &&
@@ -180,7 +180,7 @@ static void a_directory_without_data_is_refused(void)
     make_server("mysql.ibd", "server_id = 1\ninnodb_data_home_dir = elsewhere");
     r = pass_gate(&node);
     EXPECT(r, 1, "", "Initialize the server's data directory first");
-    r = cli_run("", "gate", "run", "--", NULL);
+    r = cli_run("", "gate", "run", "--", nullptr);
     EXPECT(r, 2, "", "the command after -- is missing");
     fake_node_stop(&node);
 }
@@ -190,10 +190,10 @@ static void a_marker_counts_only_for_its_server(void)
 {
     make_server("mysql.ibd", "server_id = 1");
     struct ran r = cli_run("", "-S", "/nowhere", "gate", "override", "--server-config", config,
-                           "--writable", "--accept-data-loss=test", NULL);
+                           "--writable", "--accept-data-loss=test", nullptr);
     EXPECT(r, 0, "open for writing", "two sources");
     r = cli_run("", "-S", "/nowhere", "gate", "run", "--server-config", config, "--", "true",
-                "--server-id=2", NULL);
+                "--server-id=2", nullptr);
     UNIT_INT(r.status, 0);
     UNIT_TRUE(cli_has(&r.out, "starts read-only"));
     cli_ran_free(&r);

@@ -23,10 +23,11 @@ static void lost_connections_are_3(void)
         node, {"START", "CLOSE"}, {"STOP", "HANG"},
         {"SHOW CLUSTER STATUS",
          "Variable_name\tValue\nHoldfast_source_status\tOFF\nHoldfast_durability\tserver\nHoldfast_source_relaxed\tno"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "start", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "source", "start", nullptr);
     UNIT_TRUE(cli_has(&r.err, "closed the connection"));
     EXPECT(r, 3, "", "It is unknown whether");
-    r = cli_run("", "-S", node.socket, "--timeout=1", "source", "stop", "--yes", "--verbose", NULL);
+    r = cli_run("", "-S", node.socket, "--timeout=1", "source", "stop", "--yes", "--verbose",
+                nullptr);
     UNIT_TRUE(cli_has(&r.err, "It is unknown whether"));
     EXPECT(r, 3, "holdfast> STOP REPLICA;", "no answer within 1 s");
     fake_node_stop(&node);
@@ -45,26 +46,26 @@ static void a_cluster_of_this_machine_is_chosen(void)
 {
     START(node, {"START REPLICA", "OK"});
     const char *dir = unit_tmpdir();
-    struct ran r = cli_run("", "--dir", dir, "source", "start", NULL);
+    struct ran r = cli_run("", "--dir", dir, "source", "start", nullptr);
     EXPECT(r, 2, "", "no cluster is configured in");
     write_config("template", "#id = 1", "/nowhere");
     write_config("shop", "id = 1", node.socket);
-    r = cli_run("", "--dir", dir, "source", "start", NULL);
+    r = cli_run("", "--dir", dir, "source", "start", nullptr);
     EXPECT(r, 0, "starts following", "");
     write_config("crm", "id = 2", "/nowhere");
-    r = cli_run("", "--dir", dir, "source", "start", NULL);
+    r = cli_run("", "--dir", dir, "source", "start", nullptr);
     EXPECT(r, 2, "", "choose one with -C NAME: crm, shop");
-    r = cli_run("", "--dir", dir, "debug", "/nowhere", NULL); /* needs no node */
-    UNIT_TRUE(strstr(buf_cstr(&r.err), "-C") == NULL);
+    r = cli_run("", "--dir", dir, "debug", "/nowhere", nullptr); /* needs no node */
+    UNIT_TRUE(strstr(buf_cstr(&r.err), "-C") == nullptr);
     cli_ran_free(&r);
     setenv("HOLDFAST_DIR", dir, 1);
-    r = cli_run("", "-C", "shop", "source", "start", NULL);
+    r = cli_run("", "-C", "shop", "source", "start", nullptr);
     EXPECT(r, 0, "starts following", "");
-    r = cli_run("", "-C", "crm", "source", "start", NULL);
+    r = cli_run("", "-C", "crm", "source", "start", nullptr);
     EXPECT(r, 3, "", "cannot connect to /nowhere");
-    r = cli_run("", "-C", "shoq", "source", "start", NULL);
+    r = cli_run("", "-C", "shoq", "source", "start", nullptr);
     EXPECT(r, 2, "", "unknown cluster 'shoq'");
-    r = cli_run("", "-C", "crm", "-S", node.socket, "source", "start", NULL);
+    r = cli_run("", "-C", "crm", "-S", node.socket, "source", "start", nullptr);
     EXPECT(r, 2, "", "excludes --host");
     unsetenv("HOLDFAST_DIR");
     fake_node_stop(&node);
@@ -79,23 +80,23 @@ static void network_login(void)
     fake_node_start(&node, answers, 1, true, ca);
     snprintf(one, sizeof one, "127.0.0.1:%u", node.port);
     snprintf(hosts, sizeof hosts, "127.0.0.1:1,%s", one);
-    struct ran r = cli_run("secret\n", "-h", hosts, "-u", "ops", "-p", "source", "start", NULL);
+    struct ran r = cli_run("secret\n", "-h", hosts, "-u", "ops", "-p", "source", "start", nullptr);
     EXPECT(r, 0, "starts following", "");
-    r = cli_run("", "-h", one, "-u", "ops", "-psecret", "--ssl-ca", ca, "source", "start", NULL);
+    r = cli_run("", "-h", one, "-u", "ops", "-psecret", "--ssl-ca", ca, "source", "start", nullptr);
     EXPECT(r, 0, "starts following", "");
     setenv("HOLDFAST_PASSWORD", "secret", 1);
     r = cli_run("", "-h", one, "-uops", "--ssl-mode=verify-identity", "--ssl-ca", ca, "source",
-                "start", NULL);
+                "start", nullptr);
     EXPECT(r, 0, "starts following", "");
     unsetenv("HOLDFAST_PASSWORD");
-    r = cli_run("", "-h", one, "-u", "ops", "-pwrong", "source", "start", NULL);
-    UNIT_TRUE(strstr(buf_cstr(&r.err), "wrong") == NULL);
+    r = cli_run("", "-h", one, "-u", "ops", "-pwrong", "source", "start", nullptr);
+    UNIT_TRUE(strstr(buf_cstr(&r.err), "wrong") == nullptr);
     EXPECT(r, 1, "", "refuses the login: ");
     r = cli_run("", "-h", one, "-u", "ops", "-psecret", "--ssl-mode=verify_ca", "source", "start",
-                NULL);
+                nullptr);
     EXPECT(r, 3, "", "--ssl-mode");
     r = cli_run("", "-h", one, "-u", "ops", "-psecret", "--ssl-ca=/nowhere", "source", "start",
-                NULL);
+                nullptr);
     EXPECT(r, 2, "", "cannot read /nowhere");
     fake_node_stop(&node);
     unlink(ca);
@@ -115,13 +116,13 @@ static void ps_shows_no_secret(void)
                     (char[]){"source"},
                     (char[]){"set"},
                     (char[]){"password=SECRET3"},
-                    NULL};
+                    nullptr};
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     int pid = cli_spawn(argv, null, null, null);
     char *log = fake_node_log(&node), path[64];
     for (int i = 0; i < 1000 && !log[0]; i++) {
         mem_free(log);
-        poll(NULL, 0, 10);
+        poll(nullptr, 0, 10);
         log = fake_node_log(&node);
     }
     UNIT_STR(log, "CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD='SECRET3'\n");
@@ -133,11 +134,11 @@ static void ps_shows_no_secret(void)
     if (UNIT_TRUE(fd >= 0)) {
         cli_slurp(fd, &b);
     }
-    UNIT_TRUE(b.len > 0 && memmem(b.data, b.len, "source", 6) != NULL);
-    UNIT_TRUE(memmem(b.data, b.len, "SECRET", 6) == NULL);
+    UNIT_TRUE(b.len > 0 && memmem(b.data, b.len, "source", 6) != nullptr);
+    UNIT_TRUE(memmem(b.data, b.len, "SECRET", 6) == nullptr);
     buf_free(&b);
     fake_node_stop(&node);
-    waitpid(pid, NULL, 0);
+    waitpid(pid, nullptr, 0);
     close(null);
 }
 
@@ -172,10 +173,10 @@ static int type_twice(const struct fake_node *node, const char *first, const cha
                       struct buf *seen)
 {
     int fd, status = 0;
-    int pid = forkpty(&fd, NULL, NULL, NULL);
+    int pid = forkpty(&fd, nullptr, nullptr, nullptr);
     if (pid == 0) {
         execl(cli_program(), "holdfast", "-S", node->socket, "user", "passwd", "repl",
-              (char *)NULL);
+              (char *)nullptr);
         _exit(127);
     }
     UNIT_TRUE(terminal_shows(fd, seen, "New password for repl: "));
@@ -195,11 +196,11 @@ static void terminal_asks_twice_without_echo(void)
     buf_init(&seen, 65536);
     UNIT_INT(type_twice(&node, "hush1\n", "hush2\n", &seen), 2);
     UNIT_TRUE(cli_has(&seen, "passwords differ"));
-    UNIT_TRUE(strstr(buf_cstr(&seen), "hush") == NULL);
+    UNIT_TRUE(strstr(buf_cstr(&seen), "hush") == nullptr);
     cli_expect_log(&node, "");
     buf_reset(&seen);
     UNIT_INT(type_twice(&node, "hush1\n", "hush1\n", &seen), 0);
-    UNIT_TRUE(strstr(buf_cstr(&seen), "hush") == NULL);
+    UNIT_TRUE(strstr(buf_cstr(&seen), "hush") == nullptr);
     cli_expect_log(&node, "ALTER USER 'repl'@'%' IDENTIFIED BY 'hush1'\nSHOW CLUSTER REPLICAS\n");
     buf_free(&seen);
     fake_node_stop(&node);
@@ -212,9 +213,10 @@ static void interrupt_gives_echo_back(void)
     struct buf seen;
     int fd, status = 0;
     buf_init(&seen, 65536);
-    int pid = forkpty(&fd, NULL, NULL, NULL);
+    int pid = forkpty(&fd, nullptr, nullptr, nullptr);
     if (pid == 0) {
-        execl(cli_program(), "holdfast", "-S", node.socket, "user", "passwd", "repl", (char *)NULL);
+        execl(cli_program(), "holdfast", "-S", node.socket, "user", "passwd", "repl",
+              (char *)nullptr);
         _exit(127);
     }
     UNIT_TRUE(terminal_shows(fd, &seen, "New password for repl: "));
@@ -232,7 +234,7 @@ static void interrupt_gives_echo_back(void)
 static void early_reader_is_no_failure(void)
 {
     START(node, {"SHOW STATUS", STATUS_ROWS}, {"SHOW", "Id#"});
-    char *argv[] = {(char[]){"holdfast"}, (char[]){"-S"}, node.socket, (char[]){"status"}, NULL};
+    char *argv[] = {(char[]){"holdfast"}, (char[]){"-S"}, node.socket, (char[]){"status"}, nullptr};
     int out[2], status = 0, null = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (UNIT_TRUE(pipe2(out, O_CLOEXEC) == 0)) {
         close(out[0]);
@@ -250,7 +252,7 @@ static void a_followed_source_is_stopped_by_a_command(void)
         node,
         {"CHANGE",
          "ERR 3021 This operation cannot be performed with a running replica io thread; run STOP REPLICA first."});
-    struct ran r = cli_run("", "-S", node.socket, "source", "set", "host=db2", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "source", "set", "host=db2", nullptr);
     EXPECT(r, 1, "", "is being followed. First run: holdfast source release");
     fake_node_stop(&node);
 }
@@ -265,7 +267,7 @@ static void release_names_the_replicas_that_get_nothing(void)
          "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "release", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "source", "release", nullptr);
     EXPECT(
         r, 0, "Released",
         "2 replicas read from the nodes and get nothing from now on, until the cluster follows a source again: 10.0.0.7 (server_id 7), 10.0.0.9 (server_id 9)\n");
@@ -294,8 +296,8 @@ static void what_the_node_does_not_report_is_an_error(void)
             {"SHOW CLUSTER STATUS", "Variable_name\tValue\nHoldfast_source\tdb1:3306"},
             {"", "OK"}};
         struct fake_node node;
-        fake_node_start(&node, answers, 3, false, NULL);
-        struct ran r = cli_run("", "-S", node.socket, "source", cases[i].command, NULL);
+        fake_node_start(&node, answers, 3, false, nullptr);
+        struct ran r = cli_run("", "-S", node.socket, "source", cases[i].command, nullptr);
         EXPECT(r, 1, "", cases[i].error);
         LOCAL_STR(log) = fake_node_log(&node);
         UNIT_TRUE(!strstr(log, "STOP") && !strstr(log, "RELEASE"));
@@ -310,14 +312,14 @@ static void numbers_decide_and_not_words(void)
     START(node, {"SHOW CLUSTER STATUS", "ERR 50001 whatever"},
           {"SHOW SOURCE CHANGES", "ERR 1105 no leader (50001)"}, {"PURGE", "OK 1"},
           {"SHOW WARNINGS", "Level\tCode#\tMessage\nWarning\t50007\twhatever"});
-    struct ran r = cli_run("", "-S", node.socket, "server", "clear", "7", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "server", "clear", "7", nullptr);
     EXPECT(r, 1, "", "no leader");
     cli_expect_log(&node, "SHOW SOURCE CHANGES\n");
-    r = cli_run("", "-S", node.socket, "source", "stop", "--format=json", NULL);
+    r = cli_run("", "-S", node.socket, "source", "stop", "--format=json", nullptr);
     EXPECT(r, 1, "\"name\": \"no_leader\"", "whatever");
     LOCAL_STR(log) = fake_node_log(&node);
-    UNIT_TRUE(strstr(log, "'Holdfast_%'\nSHOW CLUSTER STATUS") != NULL);
-    r = cli_run("", "-S", node.socket, "log", "purge", "--to=x", NULL);
+    UNIT_TRUE(strstr(log, "'Holdfast_%'\nSHOW CLUSTER STATUS") != nullptr);
+    r = cli_run("", "-S", node.socket, "log", "purge", "--to=x", nullptr);
     EXPECT(r, 0, "Nothing was purged.", "whatever");
     fake_node_stop(&node);
 }
@@ -350,7 +352,7 @@ static void start_cluster(struct fake_node *cluster)
         {"SHOW LOGIN POLICY",
          "Known\tUses_pins\tTls_key\tRsa_key\tSsl_mode\tSsl_ca\tLock_secret\nyes\tyes\t\t\t\t\t"},
         {"SHOW LOCAL SERVERS", "Server_id"}};
-    fake_node_start(cluster, answers, sizeof answers / sizeof answers[0], false, NULL);
+    fake_node_start(cluster, answers, sizeof answers / sizeof answers[0], false, nullptr);
 }
 
 /* the server's answer: nothing was purged */
@@ -373,11 +375,11 @@ static void compensate(const char *has_answer, const char *replica, const char *
     struct fake_node cluster, server;
     char target[64];
     start_cluster(&cluster);
-    fake_node_start(&server, answers, sizeof answers / sizeof answers[0], true, NULL);
+    fake_node_start(&server, answers, sizeof answers / sizeof answers[0], true, nullptr);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
     struct ran r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops",
-                           "--via=node1:3307", option, NULL);
+                           "--via=node1:3307", option, nullptr);
     unsetenv("HOLDFAST_DB_PASSWORD");
     EXPECT(r, status, out, err);
     cli_expect_log(&server, log);
@@ -446,12 +448,12 @@ static void what_a_server_lacks_is_brought(void)
         lacks, failed, "--wait=5", 1, "replicate from a node", "has stopped: Duplicate entry",
         LOOK PLUGIN
         "STOP REPLICA\nCHANGE REPLICATION SOURCE TO SOURCE_HOST='node1', SOURCE_PORT=3307\nSTART REPLICA\n" POSITION);
-    struct ran r = cli_run("", "compensate", "/tmp/x", NULL);
+    struct ran r = cli_run("", "compensate", "/tmp/x", nullptr);
     EXPECT(r, 2, "", "is not HOST or HOST:PORT");
-    r = cli_run("", "status", "--dry-run", NULL);
+    r = cli_run("", "status", "--dry-run", nullptr);
     EXPECT(r, 2, "", "has no option --dry-run");
     /* --dry-run is wrong here; the next option, which is right, must not hide that */
-    r = cli_run("", "source", "reset", "--dry-run", "--keep-old", "x", NULL);
+    r = cli_run("", "source", "reset", "--dry-run", "--keep-old", "x", nullptr);
     EXPECT(r, 2, "", "has no option --dry-run");
 }
 
@@ -467,12 +469,12 @@ static void several_servers_are_ranked(void)
     for (size_t i = 0; i < 3; i++) {
         const struct fake_answer answers[] = {
             IDENTITY, {"SELECT", has[i]}, {"SHOW REPLICA STATUS", "Source_Host\tSource_Port"}};
-        fake_node_start(&server[i], answers, 3, true, NULL);
+        fake_node_start(&server[i], answers, 3, true, nullptr);
         snprintf(target[i], sizeof target[i], "127.0.0.1:%u", server[i].port);
     }
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
     struct ran r = cli_run("", "-S", cluster.socket, "compensate", target[0], target[1], target[2],
-                           "--db-user=ops", NULL);
+                           "--db-user=ops", nullptr);
     unsetenv("HOLDFAST_DB_PASSWORD");
     snprintf(
         want, sizeof want,
@@ -502,11 +504,11 @@ static void an_old_source_is_told_how_to_rejoin(void)
     struct fake_node cluster, server;
     char target[64];
     start_cluster(&cluster);
-    fake_node_start(&server, answers, 5, true, NULL);
+    fake_node_start(&server, answers, 5, true, nullptr);
     snprintf(target, sizeof target, "127.0.0.1:%u", server.port);
     setenv("HOLDFAST_DB_PASSWORD", "secret", 1);
     struct ran r = cli_run("", "-S", cluster.socket, "check", target, "--db-user=ops",
-                           "--via=node1:3307", NULL);
+                           "--via=node1:3307", nullptr);
     unsetenv("HOLDFAST_DB_PASSWORD");
     LOCAL_STR(advice) = mem_printf("holdfast replica rejoin %s --db-user ops --via node1:3307\n",
                                    target);
@@ -537,24 +539,24 @@ static void the_account_on_the_server_has_a_password(void)
     snprintf(file_option, sizeof file_option, "--db-password-file=%s", file);
     snprintf(ca_option, sizeof ca_option, "--db-ssl-ca=%s", ca);
     struct ran r = cli_run("secret\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
-                           "--via=node1:3307", "--dry-run", NULL);
+                           "--via=node1:3307", "--dry-run", nullptr);
     EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("wrong\n", "-S", cluster.socket, "compensate", target, "--db-user=ops",
-                "--via=node1:3307", "--dry-run", NULL);
+                "--via=node1:3307", "--dry-run", nullptr);
     EXPECT(r, 1, "", "login");
     setenv("HOLDFAST_DB_PASSWORD", "wrong", 1);
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
-                "--dry-run", file_option, NULL);
+                "--dry-run", file_option, nullptr);
     EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
-                "--dry-run", NULL);
+                "--dry-run", nullptr);
     EXPECT(r, 1, "", "login");
     unsetenv("HOLDFAST_DB_PASSWORD");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--via=node1:3307",
-                "--dry-run", file_option, ca_option, NULL);
+                "--dry-run", file_option, ca_option, nullptr);
     EXPECT(r, 0, "is missing nothing", "");
     r = cli_run("", "-S", cluster.socket, "compensate", target, "--db-user=ops", "--dry-run",
-                "--db-password-file=/nowhere", NULL);
+                "--db-password-file=/nowhere", nullptr);
     EXPECT(r, 2, "", "cannot read /nowhere");
     fake_node_stop(&cluster);
     fake_node_stop(&server);
@@ -567,13 +569,13 @@ static void the_account_on_the_server_has_a_password(void)
 static void a_history_is_put_away_under_a_name(void)
 {
     START(node, {"RESET REPLICA", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "reset", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "source", "reset", nullptr);
     EXPECT(r, 2, "", "--keep-old DIR");
-    r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old", "before", NULL);
+    r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old", "before", nullptr);
     EXPECT(r, 0, "The old binlog files were moved away.", "forgets all GTIDs");
-    r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old=it's", "--force", NULL);
+    r = cli_run("", "-S", node.socket, "source", "reset", "--keep-old=it's", "--force", nullptr);
     EXPECT(r, 0, "The old binlog files were moved away.", "forgets all GTIDs");
-    r = cli_run("", "-S", node.socket, "log", "list", "--keep-old=a", NULL);
+    r = cli_run("", "-S", node.socket, "log", "list", "--keep-old=a", nullptr);
     EXPECT(r, 2, "", "has no option --keep-old");
     cli_expect_log(&node,
                    "RESET REPLICA KEEP OLD 'before'\nRESET REPLICA KEEP OLD 'it''s' FORCE\n");
@@ -583,12 +585,13 @@ static void a_history_is_put_away_under_a_name(void)
 static void a_purge_names_a_file_and_its_era(void)
 {
     START(node, {"PURGE BINARY LOGS", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "log", "purge", "--to", "mysql-bin.000007", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "log", "purge", "--to", "mysql-bin.000007",
+                           nullptr);
     EXPECT(r, 0, "The purge is done", "");
     r = cli_run("", "-S", node.socket, "log", "purge", "--to", "12/mysql-bin.000007", "--force",
-                NULL);
+                nullptr);
     EXPECT(r, 0, "The purge is done", "must be rebuilt");
-    r = cli_run("", "-S", node.socket, "log", "purge", "--to", "x/mysql-bin.000007", NULL);
+    r = cli_run("", "-S", node.socket, "log", "purge", "--to", "x/mysql-bin.000007", nullptr);
     EXPECT(r, 0, "The purge is done", "");
     cli_expect_log(&node, "PURGE BINARY LOGS TO 'mysql-bin.000007'\n"
                           "PURGE BINARY LOGS ERA 12 TO 'mysql-bin.000007' FORCE\n"
@@ -603,7 +606,7 @@ static void member_remove_names_its_replicas(void)
            "Node#\tServer_id#\tAddress\tAccount\tState\n3\t21\t10.0.0.9:4711\trepl\tconnected\n"
            "3\t22\t10.0.0.8:4711\trepl\tgone\n2\t23\t10.0.0.7:4711\trepl\tconnected"},
           {"ALTER CLUSTER REMOVE", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "member", "remove", "3", "--no-wait", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "member", "remove", "3", "--no-wait", nullptr);
     UNIT_TRUE(!strstr(buf_cstr(&r.err), "server 22") && !strstr(buf_cstr(&r.err), "server 23"));
     EXPECT(r, 0, "The cluster continues automatically.",
            "server 21 at 10.0.0.9:4711 (account repl) reads from node 3; point it at another node");
@@ -613,7 +616,7 @@ static void member_remove_names_its_replicas(void)
 static void member_lead_asks_again_if_a_third_node_wins(void)
 {
     START(node, {"ALTER CLUSTER", "ERR 50006 node 1 leads now"});
-    struct ran r = cli_run("", "-S", node.socket, "member", "lead", "2", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "member", "lead", "2", nullptr);
     EXPECT(r, 1, "", "node 1 leads now");
     cli_expect_log(&node, "SHOW STATUS LIKE 'Holdfast_leader_id'\n"
                           "ALTER CLUSTER LEADER 2\nALTER CLUSTER LEADER 2\n");
@@ -624,23 +627,23 @@ static void member_lead_asks_again_if_a_third_node_wins(void)
  * errors. */
 static void recover_runs_the_daemon(void)
 {
-    struct ran r = cli_run("", "recover", NULL);
+    struct ran r = cli_run("", "recover", nullptr);
     EXPECT(r, 2, "", "--data-dir DIR and --force-new-cluster are both needed");
-    r = cli_run("", "recover", "--data-dir=/nowhere/at/all", NULL);
+    r = cli_run("", "recover", "--data-dir=/nowhere/at/all", nullptr);
     EXPECT(r, 2, "", "--data-dir DIR and --force-new-cluster are both needed");
     r = cli_run("", "recover", "--data-dir", "/nowhere/at/all", "--force-new-cluster", "--yes",
-                NULL);
+                nullptr);
     EXPECT(r, 2, "", "holdfastd: /nowhere/at/all is not a data directory of a node");
-    r = cli_run("", "status", "--force-new-cluster", NULL);
+    r = cli_run("", "status", "--force-new-cluster", nullptr);
     EXPECT(r, 2, "", "status has no option --force-new-cluster");
 }
 
 static void some_commands_need_no_account(void)
 {
-    struct ran r = cli_run("", "-h", "node1", "debug", "/nowhere", NULL);
+    struct ran r = cli_run("", "-h", "node1", "debug", "/nowhere", nullptr);
     UNIT_TRUE(cli_has(&r.err, "/nowhere"));
     cli_ran_free(&r);
-    r = cli_run("", "-h", "node1", "archive", "list", "file:///nowhere", NULL);
+    r = cli_run("", "-h", "node1", "archive", "list", "file:///nowhere", nullptr);
     UNIT_TRUE(cli_has(&r.err, "/nowhere"));
     cli_ran_free(&r);
 }
@@ -651,28 +654,28 @@ static void piped_gtids_are_no_password(void)
     START(node, {"SHOW", "ERR 1105 the password was read"});
     LOCAL_BUF(seen, 65536);
     int fd;
-    struct ran r = cli_run("0-1-5\n", "-S", node.socket, "undo", "-", "--db-user=ops", NULL);
+    struct ran r = cli_run("0-1-5\n", "-S", node.socket, "undo", "-", "--db-user=ops", nullptr);
     EXPECT(r, 2, "", "no terminal. Give --db-password-file, or set HOLDFAST_DB_PASSWORD");
-    r = cli_run("0-1-5\n0-1-6\n", "-S", node.socket, "-p", "log", "show", "-", NULL);
+    r = cli_run("0-1-5\n0-1-6\n", "-S", node.socket, "-p", "log", "show", "-", nullptr);
     EXPECT(r, 2, "", "set HOLDFAST_PASSWORD");
-    int pid = forkpty(&fd, NULL, NULL, NULL);
+    int pid = forkpty(&fd, nullptr, nullptr, nullptr);
     if (pid == 0) {
         execl("/bin/sh", "sh", "-c", "echo 0-1-5 | \"$0\" -S \"$1\" undo - --db-user ops",
-              cli_program(), node.socket, (char *)NULL);
+              cli_program(), node.socket, (char *)nullptr);
         _exit(127);
     }
     UNIT_TRUE(terminal_shows(fd, &seen, "Password for ops on the database server: "));
     UNIT_TRUE(write(fd, "hush\n", 5) == 5);
     UNIT_TRUE(terminal_shows(fd, &seen, "the password was read"));
     close(fd);
-    waitpid(pid, NULL, 0);
+    waitpid(pid, nullptr, 0);
     fake_node_stop(&node);
 }
 
 static void a_purge_refuses_the_future(void)
 {
     START(node, {"PURGE", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "log", "purge", "--before=2099-01-01", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "log", "purge", "--before=2099-01-01", nullptr);
     EXPECT(r, 2, "", "is in the future");
     cli_expect_log(&node, "");
     fake_node_stop(&node);
@@ -681,11 +684,11 @@ static void a_purge_refuses_the_future(void)
 static void what_would_have_no_effect_is_refused(void)
 {
     START(node, {"SHOW STATUS", "Variable_name\tValue\nHoldfast_source\t"});
-    struct ran r = cli_run("", "-S", node.socket, "source", "release", "--dry-run", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "source", "release", "--dry-run", nullptr);
     EXPECT(r, 1, "", "no source is set");
-    r = cli_run("", "-S", node.socket, "check", "--source", "--db-user=ops", NULL);
+    r = cli_run("", "-S", node.socket, "check", "--source", "--db-user=ops", nullptr);
     EXPECT(r, 2, "", "only needed with HOST");
-    r = cli_run("", "-S", node.socket, "undo", "0-1-5", "--batch=10", NULL);
+    r = cli_run("", "-S", node.socket, "undo", "0-1-5", "--batch=10", nullptr);
     EXPECT(r, 2, "", "--batch needs --apply");
     fake_node_stop(&node);
 }
@@ -693,7 +696,7 @@ static void what_would_have_no_effect_is_refused(void)
 static void a_setting_can_be_emptied(void)
 {
     START(node, {"SET GLOBAL holdfast_administrators = ''", "OK"});
-    struct ran r = cli_run("", "-S", node.socket, "setting", "set", "administrators=", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "setting", "set", "administrators=", nullptr);
     EXPECT(r, 0, "is changed", "");
     fake_node_stop(&node);
 }
@@ -701,7 +704,8 @@ static void a_setting_can_be_emptied(void)
 static void certificates_are_printed_after_a_failure(void)
 {
     START(node, {"SHOW CLUSTER CERTIFICATES", "Node#\tCertificate\tNote\n2\t\tit is down"});
-    struct ran r = cli_run("", "-S", node.socket, "--format=json", "member", "certificates", NULL);
+    struct ran r = cli_run("", "-S", node.socket, "--format=json", "member", "certificates",
+                           nullptr);
     UNIT_TRUE(cli_has(&r.out, "\"ok\": false"));
     EXPECT(r, 1, "\"pem\": ", "node 2 is missing");
     fake_node_stop(&node);
@@ -712,10 +716,10 @@ static int answer_on_terminal(const struct fake_node *node, const char *command,
 {
     LOCAL_BUF(seen, 65536);
     int fd, status = 0;
-    int pid = forkpty(&fd, NULL, NULL, NULL);
+    int pid = forkpty(&fd, nullptr, nullptr, nullptr);
     if (pid == 0) {
         execl("/bin/sh", "sh", "-c", "exec \"$0\" -S \"$1\" $2", cli_program(), node->socket,
-              command, (char *)NULL);
+              command, (char *)nullptr);
         _exit(127);
     }
     UNIT_TRUE(!answer || terminal_shows(fd, &seen, "[y/N] "));
@@ -735,8 +739,8 @@ static void what_cannot_be_undone_is_asked_on_a_terminal(void)
     UNIT_INT(answer_on_terminal(&node, "backup delete sunday", ""), 1);
     cli_expect_log(&node, "SHOW BACKUPS\n");
     UNIT_INT(answer_on_terminal(&node, "backup delete sunday", "y"), 0);
-    UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old --yes", NULL), 0);
-    UNIT_INT(answer_on_terminal(&node, "log purge --to b.2", NULL), 0);
+    UNIT_INT(answer_on_terminal(&node, "source reset --keep-old old --yes", nullptr), 0);
+    UNIT_INT(answer_on_terminal(&node, "log purge --to b.2", nullptr), 0);
     fake_node_stop(&node);
 }
 

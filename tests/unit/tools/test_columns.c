@@ -18,9 +18,9 @@ static enum error_name error_after(void (*steps)(struct run *, struct server *),
     struct run r;
     LOCAL_SERVER(s);
     LOCAL_BUF(json, RUN_TEXT_MAX);
-    fake_node_start(&cluster, answers, sizeof answers / sizeof *answers, false, NULL);
-    fake_node_start(&server, answers, sizeof answers / sizeof *answers, false, NULL);
-    UNIT_INT(env_addr_parse(cluster.socket, 0, &node.addrs[0], NULL), 0);
+    fake_node_start(&cluster, answers, sizeof answers / sizeof *answers, false, nullptr);
+    fake_node_start(&server, answers, sizeof answers / sizeof *answers, false, nullptr);
+    UNIT_INT(env_addr_parse(cluster.socket, 0, &node.addrs[0], nullptr), 0);
     /* The server is opened without a node, so that no cluster is asked how to log in. */
     run_begin(&r, &no_node, &(struct run_options){.json = true});
     UNIT_TRUE(server_connect(&r, &s, server.socket));
@@ -28,7 +28,7 @@ static enum error_name error_after(void (*steps)(struct run *, struct server *),
     struct attempt attempt = run_attempt(&r);
     steps(&r, &s);
     enum error_name error = r.failure.name;
-    run_recover(&r, attempt, NULL);
+    run_recover(&r, attempt, nullptr);
     run_end(&r, &json);
     node_close(&node);
     fake_node_stop(&cluster);

@@ -33,7 +33,7 @@ static struct log_txn txn_of(const char *gtid)
 {
     struct log_txn txn = {.place = {.era = 2, .file = "bin.000007", .offset = 4711}};
     enum flavour flavour = strchr(gtid, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
-    UNIT_REQUIRE(!gtid[0] || !gtid_parse(&txn.gtid, flavour, gtid, NULL));
+    UNIT_REQUIRE(!gtid[0] || !gtid_parse(&txn.gtid, flavour, gtid, nullptr));
     return txn;
 }
 
@@ -54,11 +54,11 @@ static void expect_first(const struct txn_names *names, const char *want)
 static void a_mysql_set_is_found_when_all_of_it_is(void)
 {
     struct txn_names *names = read_names(UUID ":5-6:9, " UUID ":tag:1");
-    UNIT_REQUIRE(names != NULL);
+    UNIT_REQUIRE(names != nullptr);
     UNIT_TRUE(take(names, UUID ":5") && take(names, UUID ":5") && take(names, UUID ":9"));
     UNIT_TRUE(!take(names, UUID ":7") && !take(names, UUID ":1") && !take(names, ""));
     UNIT_TRUE(take(names, UUID ":tag:1") && !txn_names_check_found(&run, names));
-    UNIT_TRUE(strstr(run.failure.text, "have " UUID ":6.") != NULL);
+    UNIT_TRUE(strstr(run.failure.text, "have " UUID ":6.") != nullptr);
     UNIT_TRUE(take(names, UUID ":6") && txn_names_all_found(names));
     txn_names_free(names);
 }
@@ -66,12 +66,12 @@ static void a_mysql_set_is_found_when_all_of_it_is(void)
 static void a_mariadb_range_is_found_when_its_ends_are(void)
 {
     struct txn_names *names = read_names("0-1-7 0-1-5..9,0-1-5 1-1-3");
-    UNIT_REQUIRE(names != NULL);
+    UNIT_REQUIRE(names != nullptr);
     expect_first(names, "0-1-5,1-1-3");
     UNIT_TRUE(!take(names, "0-1-4") && !take(names, "0-1-10") && !take(names, "0-2-6"));
     UNIT_TRUE(take(names, "0-1-5") && take(names, "0-1-5") && take(names, "0-1-7"));
     UNIT_TRUE(take(names, "0-1-8") && take(names, "1-1-3") && !txn_names_check_found(&run, names));
-    UNIT_TRUE(strstr(run.failure.text, "have 0-1-9.") != NULL);
+    UNIT_TRUE(strstr(run.failure.text, "have 0-1-9.") != nullptr);
     UNIT_TRUE(take(names, "0-1-9") && txn_names_all_found(names));
     txn_names_free(names);
 }
@@ -81,7 +81,7 @@ static void a_place_is_of_one_era(void)
     LOCAL_BUF(gtids, 1000);
     struct log_place place;
     struct txn_names *names = read_names("2/bin.1000000:4 3/bin.000007:4711 2/bin.999999:9");
-    UNIT_REQUIRE(names != NULL);
+    UNIT_REQUIRE(names != nullptr);
     UNIT_TRUE(!take(names, "") && txn_names_first(names, &gtids, &place) && !gtids.len);
     UNIT_STR(place.file, "bin.999999");
     txn_names_free(names);
@@ -95,7 +95,7 @@ static void a_long_set_is_sent_without_its_gaps(void)
         buf_printf(&text, ":%u", i);
     }
     struct txn_names *names = read_names(buf_cstr(&text));
-    UNIT_REQUIRE(names != NULL);
+    UNIT_REQUIRE(names != nullptr);
     expect_first(names, UUID ":10-5000:tag:3-3");
     txn_names_free(names);
 }
@@ -136,8 +136,8 @@ static void the_output_of_find_names_its_transactions(void)
 
 static void patterns_match_tables(void)
 {
-    static const char *const matching[] = {NULL,  "shop.bücher",     "bücher",
-                                           "*.*", "a.b, s%p.b?cher", "*ch*r*"};
+    static const char *const matching[] = {nullptr, "shop.bücher",     "bücher",
+                                           "*.*",   "a.b, s%p.b?cher", "*ch*r*"};
     static const char *const others[] = {"",        "shop",   "shop.büch", "other.bücher",
                                          "b??cher", "b_cher", "Shop.*"};
     for (size_t i = 0; i < sizeof matching / sizeof *matching; i++) {

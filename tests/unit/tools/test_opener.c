@@ -25,7 +25,7 @@ static void only_the_files_of_the_archive_are_opened(void)
     UNIT_REQUIRE(!mkfifo("a/fifo", 0600) && !symlink("../another", "a/link"));
     bool has_foreign_link = !geteuid() && !lchown("a/link", 12345, 12345);
     LOCAL_STR(url) = mem_printf("file://%s/a/", dir);
-    UNIT_REQUIRE(!opener_start(&(struct archive_access){.url = url}, NULL));
+    UNIT_REQUIRE(!opener_start(&(struct archive_access){.url = url}, nullptr));
 
     UNIT_TRUE(error_of_open(dir, "a/object") == 0);
     UNIT_TRUE(error_of_open(dir, "a/missing") == ENOENT);

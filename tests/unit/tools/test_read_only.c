@@ -33,13 +33,13 @@ static bool step_sends(bool (*step)(struct run *, struct server *), unsigned ver
     struct run r;
     LOCAL_SERVER(s);
     LOCAL_BUF(json, RUN_TEXT_MAX);
-    fake_node_start(&fake, answers, sizeof answers / sizeof *answers, false, NULL);
+    fake_node_start(&fake, answers, sizeof answers / sizeof *answers, false, nullptr);
     run_begin(&r, &node, &(struct run_options){.json = true});
     UNIT_TRUE(server_connect(&r, &s, fake.socket));
     s.dialect = dialect_of(FLAVOUR_MARIADB, version);
     struct attempt attempt = run_attempt(&r);
     UNIT_TRUE(step(&r, &s));
-    run_recover(&r, attempt, NULL);
+    run_recover(&r, attempt, nullptr);
     run_end(&r, &json);
     LOCAL_STR(log) = fake_node_log(&fake);
     fake_node_stop(&fake);

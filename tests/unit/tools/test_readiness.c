@@ -24,7 +24,7 @@ static bool is_caught_up(struct readiness *r, unsigned own, unsigned committed)
         {"SHOW CLUSTER REPLICAS", "State\tAddress\tServer_id"}};
     struct fake_node fake;
     struct node node = {.addrs = {{.is_path = true}}, .naddrs = 1, .timeout = 10};
-    fake_node_start(&fake, answers, sizeof answers / sizeof *answers, false, NULL);
+    fake_node_start(&fake, answers, sizeof answers / sizeof *answers, false, nullptr);
     snprintf(node.addrs[0].host, sizeof node.addrs[0].host, "%s", fake.socket);
     readiness_look(&node, r);
     node_close(&node);

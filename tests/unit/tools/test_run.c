@@ -9,9 +9,9 @@ static void a_step_recovers_from_its_own_failure(void)
 {
     static struct run r;
     struct attempt attempt = run_attempt(&r);
-    UNIT_TRUE(!run_recover(&r, attempt, NULL));
+    UNIT_TRUE(!run_recover(&r, attempt, nullptr));
     run_fail(&r, ERROR_timeout, "optional step");
-    UNIT_TRUE(run_recover(&r, attempt, NULL) && run_ok(&r));
+    UNIT_TRUE(run_recover(&r, attempt, nullptr) && run_ok(&r));
 }
 
 static void a_step_cannot_clear_an_earlier_failure(void)
@@ -20,7 +20,7 @@ static void a_step_cannot_clear_an_earlier_failure(void)
     run_fail(&r, ERROR_timeout, "refused");
     struct attempt attempt = run_attempt(&r);
     run_fail(&r, ERROR_timeout, "optional step");
-    UNIT_TRUE(!run_recover(&r, attempt, NULL) && !run_ok(&r));
+    UNIT_TRUE(!run_recover(&r, attempt, nullptr) && !run_ok(&r));
     UNIT_STR(r.failure.text, "refused");
 }
 
@@ -31,7 +31,7 @@ static void a_cleanup_keeps_the_failure_that_caused_it(void)
     struct cleanup cleanup = run_cleanup_begin(&r);
     struct attempt attempt = run_attempt(&r);
     run_fail(&r, ERROR_timeout, "optional step");
-    UNIT_TRUE(run_recover(&r, attempt, NULL));
+    UNIT_TRUE(run_recover(&r, attempt, nullptr));
     run_cleanup_end(&r, &cleanup);
     UNIT_TRUE(!run_ok(&r));
     UNIT_STR(r.failure.text, "refused");

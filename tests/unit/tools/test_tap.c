@@ -68,7 +68,7 @@ static void check_lines(const char *expected)
     for (size_t n; *expected && rest; expected += n + !!expected[n]) {
         n = strcspn(expected, "|");
         rest = memmem(rest, strlen(rest), expected, n);
-        if (!UNIT_TRUE(rest != NULL)) {
+        if (!UNIT_TRUE(rest != nullptr)) {
             printf("# missing: %.*s\n", (int)n, expected);
         }
     }

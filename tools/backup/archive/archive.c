@@ -73,7 +73,7 @@ static int archive_load_keys(struct archive *a, const struct archive_access *acc
         keys->all[i].next = &keys->all[i - 1];
     }
     const struct cipher *newest = &keys->all[keys->n - 1];
-    const struct cipher *named = access->key_id ? keyring_find(keys, access->key_id) : NULL;
+    const struct cipher *named = access->key_id ? keyring_find(keys, access->key_id) : nullptr;
     a->cipher = named ? *named : *newest;
     a->cipher.next = newest;
     return 0;
@@ -82,7 +82,7 @@ static int archive_load_keys(struct archive *a, const struct archive_access *acc
 int archive_prepare(const struct archive_access *access, const char *cluster, struct archive **out,
                     struct errmsg *em)
 {
-    *out = NULL;
+    *out = nullptr;
     if (cluster && !layout_cluster_ok(cluster)) {
         return err_set(em, E_INVALID, "invalid cluster name; it is a folder below the URL");
     }
@@ -106,7 +106,7 @@ int archive_open(const struct archive_access *access, const char *cluster, struc
     int rv = archive_prepare(access, cluster, out, em);
     if (!rv && (rv = archive_find_cluster(*out, em))) {
         archive_close(*out);
-        *out = NULL;
+        *out = nullptr;
     }
     return rv;
 }
@@ -251,7 +251,7 @@ int archive_get_object(struct archive *a, const struct layout_object *object, st
         return rv;
     }
     bool is_piece = object->kind == LAYOUT_PIECE;
-    if (description_decode(archive_span(&record), file, NULL) ||
+    if (description_decode(archive_span(&record), file, nullptr) ||
         layout_compare_names(&file->name, &object->name) != 0 ||
         (is_piece && file->size != object->to)) {
         archive_file_free(file);
@@ -267,21 +267,21 @@ int archive_get_closed(struct archive *a, const struct archive_name *name,
 {
     struct layout_object object = {.kind = LAYOUT_DESCRIPTION, .name = *name};
     *file = (struct archive_file){};
-    return archive_get_object(a, &object, NULL, file, em);
+    return archive_get_object(a, &object, nullptr, file, em);
 }
 
 int archive_get_index(struct archive *a, const struct archive_name *name, struct buf *index,
                       struct errmsg *em)
 {
     struct layout_object object = {.kind = LAYOUT_INDEX, .name = *name};
-    return archive_get_object(a, &object, index, NULL, em);
+    return archive_get_object(a, &object, index, nullptr, em);
 }
 
 int archive_get_piece(struct archive *a, const struct archive_piece *piece, struct buf *bytes,
                       struct errmsg *em)
 {
     struct layout_object object = {LAYOUT_PIECE, piece->name, piece->from, piece->to};
-    return archive_get_object(a, &object, bytes, NULL, em);
+    return archive_get_object(a, &object, bytes, nullptr, em);
 }
 
 int archive_get_frames(struct archive *a, const struct archive_name *name, uint64_t size,
@@ -375,7 +375,7 @@ int archive_put_key(struct archive *a, const char *key, struct span content, str
 static int archive_put_verified(struct archive *a, const char *key, struct span content,
                                 struct errmsg *em)
 {
-    int rv = archive_upload(a, key, content, NULL, em);
+    int rv = archive_upload(a, key, content, nullptr, em);
     return rv && rv != E_EXISTS ? rv : archive_read_back(a, key, content, em);
 }
 
@@ -466,7 +466,7 @@ int archive_delete_file(struct archive *a, const struct archive_name *name, stru
     struct layout_object object = {.kind = LAYOUT_EXPIRED, .name = *name};
     LOCAL_STR(mark) = layout_key(a->cluster, &object);
     if (!rv && (file.size || found.n) &&
-        archive_upload(a, mark, (struct span){}, NULL, em) == E_CANCELED) {
+        archive_upload(a, mark, (struct span){}, nullptr, em) == E_CANCELED) {
         return E_CANCELED;
     }
     for (uint64_t at = 0; !rv && at < file.size; at += ARCHIVE_SEGMENT) {

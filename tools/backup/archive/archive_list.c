@@ -74,9 +74,9 @@ int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t
                         struct errmsg *em)
 {
     LOCAL_OBJECTS(list);
-    int rv = archive_list_objects(a, LAYOUT_PIECE, NULL, &list, em);
+    int rv = archive_list_objects(a, LAYOUT_PIECE, nullptr, &list, em);
     *n = rv ? 0 : list.n;
-    *pieces = *n ? mem_array(*n, sizeof **pieces) : NULL;
+    *pieces = *n ? mem_array(*n, sizeof **pieces) : nullptr;
     for (size_t i = 0; i < *n; i++) {
         const struct layout_object *piece = &list.items[i];
         (*pieces)[i] = (struct archive_piece){piece->name, piece->from, piece->to};
@@ -116,13 +116,13 @@ static int archive_order_by_chain(struct archive *a, struct archive_name *names,
         const struct archive_name *previous = bsearch(&file.previous, sorted, n, sizeof *sorted,
                                                       archive_compare_names);
         links[i].time = file.first_time;
-        links[i].has_previous = previous != NULL;
+        links[i].has_previous = previous != nullptr;
         if (previous) {
             links[previous - sorted].next = &links[i];
         }
     }
     for (size_t placed = 0; !rv && placed < n;) {
-        struct chain_link *link = NULL;
+        struct chain_link *link = nullptr;
         for (struct chain_link *other = links; other < links + n; other++) {
             if (!other->is_placed &&
                 (!link || (link->has_previous != other->has_previous ? link->has_previous
@@ -156,7 +156,8 @@ static int archive_order_eras(struct archive *a, struct archive_name *names, siz
 
 static bool object_list_has(const struct object_list *list, const struct layout_object *object)
 {
-    return bsearch(object, list->items, list->n, sizeof *object, archive_compare_objects) != NULL;
+    return bsearch(object, list->items, list->n, sizeof *object, archive_compare_objects) !=
+           nullptr;
 }
 
 /* Removes the files that are being deleted from the ordered `names`. Files expire oldest first, so
@@ -171,7 +172,7 @@ static int archive_drop_expired(struct archive *a, const struct object_list *lis
         struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = names[i]},
                              description = {.kind = LAYOUT_DESCRIPTION, .name = names[i]};
         int rv = may_expire && object_list_has(list, &mark)
-                     ? archive_get_object(a, &mark, NULL, NULL, em)
+                     ? archive_get_object(a, &mark, nullptr, nullptr, em)
                      : E_NOTFOUND;
         if (archive_is_bad_object(rv)) {
             may_expire = may_expire && !object_list_has(list, &description);
@@ -187,10 +188,10 @@ static int archive_drop_expired(struct archive *a, const struct object_list *lis
 int archive_list_names(struct archive *a, struct archive_name **names, size_t *n, struct errmsg *em)
 {
     LOCAL_OBJECTS(list);
-    int rv = archive_list_objects(a, LAYOUT_PIECE, NULL, &list, em);
-    rv = rv ? rv : archive_list_objects(a, LAYOUT_DESCRIPTION, NULL, &list, em);
+    int rv = archive_list_objects(a, LAYOUT_PIECE, nullptr, &list, em);
+    rv = rv ? rv : archive_list_objects(a, LAYOUT_DESCRIPTION, nullptr, &list, em);
     *n = 0;
-    *names = !rv && list.n ? mem_array(list.n, sizeof **names) : NULL;
+    *names = !rv && list.n ? mem_array(list.n, sizeof **names) : nullptr;
     for (size_t i = 0; !rv && i < list.n; i++) {
         const struct layout_object *object = &list.items[i];
         if (object->kind != LAYOUT_EXPIRED &&
@@ -202,7 +203,7 @@ int archive_list_names(struct archive *a, struct archive_name **names, size_t *n
     rv = rv ? rv : archive_drop_expired(a, &list, *names, n, em);
     if (rv) {
         mem_free(*names);
-        *names = NULL;
+        *names = nullptr;
         *n = 0;
     }
     return rv;
@@ -210,7 +211,7 @@ int archive_list_names(struct archive *a, struct archive_name **names, size_t *n
 
 const struct layout_object *archive_last_piece(const struct object_list *parts)
 {
-    const struct layout_object *last = NULL;
+    const struct layout_object *last = nullptr;
     uint64_t end = 0;
     for (size_t i = 0; i < parts->n && parts->items[i].from <= end; i++) {
         const struct layout_object *part = &parts->items[i];
@@ -228,7 +229,7 @@ static int archive_check_leftover(struct archive *a, const struct object_list *p
                                   struct errmsg *em)
 {
     struct errmsg why;
-    int rv = archive_get_object(a, parts->items, NULL, NULL, &why);
+    int rv = archive_get_object(a, parts->items, nullptr, nullptr, &why);
     return rv ? err_set(em, rv, "%s", why.text) : E_NOTFOUND;
 }
 
@@ -251,7 +252,7 @@ int archive_describe(struct archive *a, const struct archive_name *name, struct 
             break;
         }
         /* A listing may miss both a new piece and those that it has replaced meanwhile. */
-        rv = last ? archive_get_object(a, last, NULL, file, em)
+        rv = last ? archive_get_object(a, last, nullptr, file, em)
                   : archive_check_leftover(a, &parts, em);
     }
     return rv;
@@ -260,7 +261,7 @@ int archive_describe(struct archive *a, const struct archive_name *name, struct 
 /* Of the parts that have the byte at `offset`, the one that reaches furthest. */
 static const struct layout_object *archive_part_at(const struct object_list *parts, uint64_t offset)
 {
-    const struct layout_object *best = NULL;
+    const struct layout_object *best = nullptr;
     for (size_t i = 0; i < parts->n && parts->items[i].from <= offset; i++) {
         if (parts->items[i].to > (best ? best->to : offset)) {
             best = &parts->items[i];
@@ -276,7 +277,7 @@ static int archive_get_part(struct archive *a, const struct archive_name *name, 
 {
     for (int i = 0;; i++) {
         const struct layout_object *part = archive_part_at(parts, offset);
-        int rv = part ? archive_get_object(a, part, bytes, NULL, em) : E_NOTFOUND;
+        int rv = part ? archive_get_object(a, part, bytes, nullptr, em) : E_NOTFOUND;
         if (rv != E_NOTFOUND) {
             *from = part->from;
             return rv;
@@ -304,7 +305,7 @@ int archive_read(struct archive *a, const struct archive_file *file,
         struct layout_object segment = layout_segment(&file->name, file->size, at);
         uint64_t from = at;
         buf_reset(&bytes);
-        int rv = file->is_closed ? archive_get_object(a, &segment, &bytes, NULL, em)
+        int rv = file->is_closed ? archive_get_object(a, &segment, &bytes, nullptr, em)
                                  : archive_get_part(a, &file->name, at, &parts, &bytes, &from, em);
         if (rv) {
             return rv;

@@ -60,7 +60,7 @@ int backup_find_writer(struct archive *a, struct owner *owner, struct errmsg *em
 void backup_manifest_free(struct backup_manifest *m)
 {
     gtid_set_free(m->gtids);
-    *m = (struct backup_manifest){.gtids = NULL};
+    *m = (struct backup_manifest){.gtids = nullptr};
 }
 
 void backup_manifest_encode(const struct backup_manifest *m, struct buf *out)
@@ -74,7 +74,7 @@ void backup_manifest_encode(const struct backup_manifest *m, struct buf *out)
 int backup_manifest_decode(struct span bytes, struct backup_manifest *m)
 {
     struct cur c = cur_of(bytes.data, bytes.len);
-    *m = (struct backup_manifest){.gtids = NULL};
+    *m = (struct backup_manifest){.gtids = nullptr};
     fields_get(&c, m, FIELDS(MANIFEST));
     m->gtids = description_get_set(&c);
     if (cur_left(&c)) {
@@ -130,13 +130,13 @@ int backup_put_manifest(struct archive *a, struct backup_manifest *m, struct err
     m->hash = backup_manifest_hash(&text, &record);
     AS_OWNER(writer);
     return archive_put_key(a, key, (struct span){text.data, text.len},
-                           (struct span){record.data, record.len}, NULL, em);
+                           (struct span){record.data, record.len}, nullptr, em);
 }
 
 int backup_get_manifest(struct archive *a, const char *id, struct backup_manifest *m,
                         struct errmsg *em)
 {
-    *m = (struct backup_manifest){.gtids = NULL};
+    *m = (struct backup_manifest){.gtids = nullptr};
     if (!backup_id_is_valid(id)) {
         return err_set(em, E_NOTFOUND, "invalid backup id; see holdfast backup list");
     }
@@ -185,7 +185,7 @@ int backup_list(struct archive *a, struct backup_id **ids, size_t *n, struct err
         rv = err_set(em, found.err, "%s has too many backups", remote_url(a->remote));
     }
     *n = rv ? 0 : found.len / sizeof **ids;
-    *ids = NULL;
+    *ids = nullptr;
     if (*n) {
         *ids = memcpy(mem_new(found.len), found.data, found.len);
         qsort(*ids, *n, sizeof **ids, backup_compare_ids);
@@ -200,7 +200,7 @@ int backup_put_part(struct archive *a, const char *id, uint64_t number, struct s
 {
     CHECK(bytes.len && bytes.len <= BACKUP_PART);
     LOCAL_STR(key) = backup_part_key(a, id, number);
-    return archive_put_key(a, key, bytes, (struct span){NULL, 0}, stored, em);
+    return archive_put_key(a, key, bytes, (struct span){nullptr, 0}, stored, em);
 }
 
 int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t size,
@@ -208,13 +208,13 @@ int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t s
 {
     CHECK(size && size <= BACKUP_PART);
     LOCAL_STR(key) = backup_part_key(a, id, number);
-    return archive_get_key(a, key, size, bytes, NULL, em);
+    return archive_get_key(a, key, size, bytes, nullptr, em);
 }
 
 static void backup_collect_part(void *numbers, const char *key, uint64_t size)
 {
     const char *slash = strrchr(key, '/');
-    buf_u64(numbers, strtoull(slash ? slash + 1 : key, NULL, 10));
+    buf_u64(numbers, strtoull(slash ? slash + 1 : key, nullptr, 10));
     buf_u64(numbers, size);
 }
 

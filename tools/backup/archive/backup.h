@@ -63,7 +63,7 @@ struct backup_manifest {
 
 void backup_manifest_free(struct backup_manifest *m);
 #define LOCAL_MANIFEST(name) \
-    __attribute__((cleanup(backup_manifest_free))) struct backup_manifest name = {.gtids = NULL}
+    __attribute__((cleanup(backup_manifest_free))) struct backup_manifest name = {.gtids = nullptr}
 void backup_manifest_encode(const struct backup_manifest *m, struct buf *out);
 int backup_manifest_decode(struct span bytes, struct backup_manifest *m);
 

@@ -52,7 +52,7 @@ static bool cipher_run(const struct cipher *cipher, const char *object, bool enc
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
     int n = 0;
     bool ok = ctx && from.len <= INT_MAX &&
-              EVP_CipherInit_ex(ctx, EVP_aes_256_gcm(), NULL, key.bytes, nonce, encrypts) &&
+              EVP_CipherInit_ex(ctx, EVP_aes_256_gcm(), nullptr, key.bytes, nonce, encrypts) &&
               EVP_CipherUpdate(ctx, to, &n, from.data, (int)from.len) &&
               (encrypts || EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag)) &&
               EVP_CipherFinal_ex(ctx, to + n, &n) &&
@@ -89,6 +89,6 @@ bool cipher_open(const struct cipher *cipher, const char *object, struct span se
     size_t n = cur_left(&c) > TAG_SIZE ? cur_left(&c) - TAG_SIZE : 0;
     struct span encrypted = {cur_bytes(&c, n), n};
     cur_copy(&c, tag, sizeof tag);
-    uint8_t *to = cur_done(&c) && n ? buf_extend(out, n) : NULL;
+    uint8_t *to = cur_done(&c) && n ? buf_extend(out, n) : nullptr;
     return to && cipher_run(cipher, object, false, nonce, encrypted, to, tag);
 }

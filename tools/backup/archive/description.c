@@ -60,8 +60,8 @@ struct gtid_set *description_get_set(struct cur *c)
 {
     enum flavour flavour = description_get_flavour(c);
     struct cur bytes = cur_sub(c, cur_u32(c));
-    struct gtid_set *set = flavour == FLAVOUR_NONE ? NULL : gtid_set_new(flavour);
-    if (set && gtid_set_decode(set, &bytes, NULL)) {
+    struct gtid_set *set = flavour == FLAVOUR_NONE ? nullptr : gtid_set_new(flavour);
+    if (set && gtid_set_decode(set, &bytes, nullptr)) {
         cur_fail(c);
     }
     return set;

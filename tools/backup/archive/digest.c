@@ -11,7 +11,7 @@
 struct digest digest_of(struct span bytes)
 {
     struct digest digest;
-    CHECK(EVP_Digest(bytes.data, bytes.len, digest.bytes, NULL, EVP_sha256(), NULL));
+    CHECK(EVP_Digest(bytes.data, bytes.len, digest.bytes, nullptr, EVP_sha256(), nullptr));
     return digest;
 }
 
@@ -24,7 +24,7 @@ struct digest digest_join(struct digest first, struct digest second)
 struct digest digest_keyed(struct span key, struct span bytes)
 {
     struct digest digest;
-    CHECK(HMAC(EVP_sha256(), key.data, (int)key.len, bytes.data, bytes.len, digest.bytes, NULL));
+    CHECK(HMAC(EVP_sha256(), key.data, (int)key.len, bytes.data, bytes.len, digest.bytes, nullptr));
     return digest;
 }
 

@@ -67,7 +67,7 @@ static int downloader_drop_privileges(const char *dir, struct errmsg *em)
     }
     int rv = dir && chdir(dir) ? err_errno(em, errno, "cannot enter %s", dir) : 0;
     rv = rv ? rv : owner_become(owner_of_downloaders(), em);
-    struct confinement c = {.writable = {dir ? "." : NULL},
+    struct confinement c = {.writable = {dir ? "." : nullptr},
                             .readable = {values[0], values[1], values[2]}};
     rv = rv ? rv : confine(&c, em);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
@@ -82,11 +82,11 @@ static int downloader_drop_privileges(const char *dir, struct errmsg *em)
 int downloader_become(struct archive_access *access, const char *cluster, const char *dir,
                       pid_t parent, struct archive **out, struct errmsg *em)
 {
-    struct archive *with_key = NULL; /* stays open as long as the process lives */
+    struct archive *with_key = nullptr; /* stays open as long as the process lives */
     sigset_t all;
     sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, NULL); /* the parent decides what a signal means */
-    (void)setsid();                           /* or it could type into the operator's terminal */
+    (void)sigprocmask(SIG_BLOCK, &all, nullptr); /* the parent decides what a signal means */
+    (void)setsid();                              /* or it could type into the operator's terminal */
     end_with_parent(parent, SIGKILL);
     int rv = archive_prepare(access, cluster, &with_key, em);
     rv = rv ? rv : opener_start(access, em);
@@ -106,7 +106,7 @@ static bool message_send(int socket, const struct buf *body)
     for (size_t i = 0; i < sizeof length; i++) {
         length[i] = (uint8_t)(body->len >> 8 * i);
     }
-    for (const struct buf *part = &head; part; part = part == body ? NULL : body) {
+    for (const struct buf *part = &head; part; part = part == body ? nullptr : body) {
         for (size_t at = 0; at < part->len;) {
             ssize_t n = send(socket, part->data + at, part->len - at, MSG_NOSIGNAL);
             if (n < 0 && errno != EINTR) {
@@ -176,14 +176,14 @@ static int downloader_carry_out(struct archive *a, struct cur *request, struct b
 /* A failure to become a downloader is the answer to every request. */
 [[noreturn]] static void downloader_serve(struct archive_access access, int socket, pid_t parent)
 {
-    struct archive *a = NULL;
+    struct archive *a = nullptr;
     struct errmsg em = {""};
     LOCAL_BUF(message, MESSAGE_MAX);
     (void)dup2(socket, STDIN_FILENO);
     closefrom(STDERR_FILENO + 1);
-    int failure = downloader_become(&access, "unused", NULL, parent, &a,
+    int failure = downloader_become(&access, "unused", nullptr, parent, &a,
                                     &em); /* keys are complete */
-    while (!message_receive(NULL, STDIN_FILENO, &message)) {
+    while (!message_receive(nullptr, STDIN_FILENO, &message)) {
         LOCAL_BUF(record, MESSAGE_MAX);
         LOCAL_BUF(content, MESSAGE_MAX);
         struct cur request = cur_of(message.data, message.len);
@@ -244,7 +244,7 @@ int downloader_read_object(struct remote *r, struct object_request q, struct err
     buf_u64(&message, q.size);
     buf_u32(&message, (uint32_t)q.first);
     buf_u32(&message, (uint32_t)q.end);
-    for (const struct buf *b = q.content; b; b = b == q.record ? NULL : q.record) {
+    for (const struct buf *b = q.content; b; b = b == q.record ? nullptr : q.record) {
         buf_u32(&message,
                 b->max - b->len < MESSAGE_MAX ? (uint32_t)(b->max - b->len) : MESSAGE_MAX);
     }
@@ -302,7 +302,7 @@ void downloader_stop(struct downloader *downloader)
 {
     if (downloader && downloader->pid > 0) {
         (void)kill(downloader->pid, SIGKILL);
-        while (waitpid(downloader->pid, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid(downloader->pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
     if (downloader && downloader->socket >= 0) {
@@ -319,7 +319,7 @@ int downloader_open(const struct archive_access *access, const char *cluster, st
     rv = rv ? rv : archive_find_cluster(*out, em);
     if (rv) {
         archive_close(*out);
-        *out = NULL;
+        *out = nullptr;
     }
     return rv;
 }

@@ -88,7 +88,7 @@ static int fetch_file(const void *directory, struct archive *a, struct surveyed_
                                  file->name.file);
     int rv = access(path, F_OK) == 0 ? fetch_compare(a, file, path, em)
                                      : fetch_download(a, file, path, em);
-    return survey_note_result(a, file, NULL, rv, em);
+    return survey_note_result(a, file, nullptr, rv, em);
 }
 
 int survey_fetch(struct survey *s, const char *directory, struct errmsg *em)
@@ -100,8 +100,8 @@ int survey_fetch(struct survey *s, const char *directory, struct errmsg *em)
     /* An unfinished file may have a temporary name, which has to be removed. A second signal ends
      * the program at once. */
     struct sigaction action = {.sa_handler = survey_cancel, .sa_flags = SA_RESETHAND | SA_RESTART};
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
+    sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGTERM, &action, nullptr);
     struct survey_work work = {"fetched", FETCH_THREADS, fetch_file, directory};
     return rv ? rv : survey_for_each(s, &work, em);
 }

@@ -83,7 +83,7 @@ const struct cipher *keyring_find(const struct keyring *keys, const char *id)
             return &keys->all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool keyring_add(struct keyring *keys, const struct cipher *key)

@@ -37,7 +37,7 @@ bool layout_name_ok(const char *file)
 static uint64_t layout_number(const char *file)
 {
     const char *dot = strrchr(file, '.');
-    return dot && isdigit((unsigned char)dot[1]) ? strtoull(dot + 1, NULL, 10) : 0;
+    return dot && isdigit((unsigned char)dot[1]) ? strtoull(dot + 1, nullptr, 10) : 0;
 }
 
 int layout_compare_names(const struct archive_name *a, const struct archive_name *b)
@@ -139,12 +139,12 @@ static bool layout_read_fields(const char *key, struct layout_object *object)
     if (!file || !layout_unescape(file, object->name.file)) {
         return false;
     }
-    object->name.era = strtoull(era, NULL, 10);
+    object->name.era = strtoull(era, nullptr, 10);
     if (!KINDS[object->kind].has_range) {
         return object->name.era != 0;
     }
-    object->from = rest ? strtoull(from, NULL, 10) : 0;
-    object->to = rest ? strtoull(rest, NULL, 10) : 0;
+    object->from = rest ? strtoull(from, nullptr, 10) : 0;
+    object->to = rest ? strtoull(rest, nullptr, 10) : 0;
     return object->name.era && object->from < object->to && object->to <= LAYOUT_SIZE_MAX;
 }
 

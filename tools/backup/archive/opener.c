@@ -68,7 +68,7 @@ static int opener_load_credentials(const struct archive_access *access, struct o
                  ? E_INVALID
                  : s3_url_parse(access->url + strlen(S3_SCHEME), &url, &a->em);
     return rv ? rv
-              : s3_credentials_load(file && file[0] ? file : NULL, url.profile, &a->credentials,
+              : s3_credentials_load(file && file[0] ? file : nullptr, url.profile, &a->credentials,
                                     &a->em);
 }
 
@@ -88,7 +88,7 @@ static void opener_answer(const struct archive_access *access, const struct open
         a.error = 0;
     } else if (!S_ISREG(a.st.st_mode) && !S_ISDIR(a.st.st_mode)) {
         a.error = EINVAL;
-    } else if ((fd = owner_open(q->path, NULL)) < 0) { /* a writer may have planted a link */
+    } else if ((fd = owner_open(q->path, nullptr)) < 0) { /* a writer may have planted a link */
         a.error = errno;
     } else {
         space.header = (struct cmsghdr){

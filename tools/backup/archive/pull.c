@@ -92,7 +92,7 @@ static struct download *next_download(const struct pull *p)
             return d;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int get_bytes(const struct pull *p, struct archive **archive, const struct cache_request *r,
@@ -114,7 +114,7 @@ static int get_bytes(const struct pull *p, struct archive **archive, const struc
     }
     if (rv) {
         archive_close(*archive);
-        *archive = NULL;
+        *archive = nullptr;
     }
     return rv;
 }
@@ -140,7 +140,7 @@ static void put_error(struct pull *p, const struct cache_request *r, const char 
         LOCAL_STR(block) = block_path(p, r, i);
         LOCAL_STR(path) = mem_printf("%s" CACHE_ERROR_SUFFIX, block);
         (void)pull_cache_put(&p->cache, CACHED_ERROR, path,
-                             (struct span){(const uint8_t *)text, strlen(text)}, NULL);
+                             (struct span){(const uint8_t *)text, strlen(text)}, nullptr);
     }
     if (strcmp(text, p->last_error) != 0) {
         fprintf(stderr, "download failed: %s\n", text);
@@ -153,7 +153,7 @@ static void wake_a_thread(struct pull *p);
 static void *download_thread(void *arg)
 {
     struct pull *p = arg;
-    struct archive *archive = NULL;
+    struct archive *archive = nullptr;
     pthread_mutex_lock(&p->lock);
     for (;;) {
         struct download *d = next_download(p);
@@ -181,7 +181,7 @@ static void *download_thread(void *arg)
         p->n_running--;
         mem_free(d);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Lets one more download start, if there is one. That thread does the same. */
@@ -193,7 +193,8 @@ static void wake_a_thread(struct pull *p)
     }
     if (p->n_threads > p->n_running) {
         pthread_cond_signal(&p->has_work);
-    } else if (p->n_threads < THREADS_MAX && !pthread_create(&thread, NULL, download_thread, p)) {
+    } else if (p->n_threads < THREADS_MAX &&
+               !pthread_create(&thread, nullptr, download_thread, p)) {
         p->n_threads++;
     }
 }
@@ -233,7 +234,7 @@ static void take_request(struct pull *p, struct cache_request *r)
 static int take_requests(struct pull *p, const char *wanted, struct errmsg *em)
 {
     struct dirent **names;
-    int n = scandir(wanted, &names, NULL, versionsort);
+    int n = scandir(wanted, &names, nullptr, versionsort);
     if (n < 0) {
         return err_errno(em, errno, "cannot read %s", wanted);
     }

@@ -43,7 +43,7 @@ static bool remove_oldest(struct pull_cache *c, enum cached_kind kind)
         mem_free(file->path);
         mem_free(file);
     }
-    return file != NULL;
+    return file != nullptr;
 }
 
 void pull_cache_expire(struct pull_cache *c, double now)
@@ -137,7 +137,7 @@ int pull_cache_put(struct pull_cache *c, enum cached_kind kind, const char *path
 
 static int make_empty_dir(const char *path, struct errmsg *em)
 {
-    DIR *dir = mkdir(path, 0700) && errno != EEXIST ? NULL : opendir(path);
+    DIR *dir = mkdir(path, 0700) && errno != EEXIST ? nullptr : opendir(path);
     if (!dir) {
         return err_errno(em, errno, "cannot create %s", path);
     }

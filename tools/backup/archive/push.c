@@ -96,7 +96,7 @@ static void leave_archive(struct push *p)
     forget_work(p);
     queue_close(p);
     archive_close(p->archive);
-    p->archive = NULL;
+    p->archive = nullptr;
 }
 
 static void rest_after_failure(struct push *p, enum uploader_state state)
@@ -223,7 +223,7 @@ static int read_node_id(struct push *p)
     LOCAL_RESULT(rows);
     LOCAL_STR(sql) = mem_printf("SHOW STATUS LIKE '%s'", STATUS_NAMES[STATUS_node_id]);
     int outcome = node_query(p->node, sql, &rows);
-    p->node_id = strtoull(rows_text(&rows, 0, VARIABLE_Value), NULL, 10);
+    p->node_id = strtoull(rows_text(&rows, 0, VARIABLE_Value), nullptr, 10);
     return outcome || p->node_id
                ? outcome
                : report_error(ERROR_invalid_answer, "the node did not report its id");

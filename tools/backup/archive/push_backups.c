@@ -19,8 +19,8 @@ enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
 static int push_backup_step(struct push *p, const char *id, const char *step)
 {
     LOCAL_STR(sql) = mem_printf("ALTER BACKUP '%s' %s EPOCH %" PRIu64 " TIME %lld", id, step,
-                                p->orders.epoch, (long long)time(NULL));
-    return push_query(p, sql, NULL);
+                                p->orders.epoch, (long long)time(nullptr));
+    return push_query(p, sql, nullptr);
 }
 
 static int push_check_backup(struct push *p, const char *id)
@@ -76,7 +76,7 @@ static void push_tend_child(struct push *p, struct backup_child *child, const st
     }
     end_with_parent(parent, SIGKILL);
     closefrom(STDERR_FILENO + 1); /* an open binlog file could not be freed by a purge */
-    p->node->conn = NULL;
+    p->node->conn = nullptr;
     int rv = place_open(&p->orders.place, &p->archive, &p->em);
     rv = rv ? rv : task(p, id->text);
     if (rv && rv != E_AGAIN) {

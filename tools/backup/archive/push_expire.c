@@ -48,7 +48,7 @@ static int delete_forgotten(struct push *p, const struct archive_name *first, do
 {
     struct archive_file file = {.size = 0};
     int rv = archive_get_closed(p->archive, first, &file, &p->em);
-    struct archive_name previous = file.previous, *names = NULL;
+    struct archive_name previous = file.previous, *names = nullptr;
     size_t n = 0, end = 0;
     archive_file_free(&file);
     if (!rv && previous.era) { /* normally it has expired, and nothing has to be listed */
@@ -116,9 +116,9 @@ static int find_age(struct push *p, size_t i, const struct archive_name *name, u
 static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest)
 {
     LOCAL_RESULT(rows);
-    uint64_t now = (uint64_t)time(NULL);
+    uint64_t now = (uint64_t)time(nullptr);
     uint32_t last = 0;
-    int rv = push_list_files(p, "OLDEST", NULL, &rows);
+    int rv = push_list_files(p, "OLDEST", nullptr, &rows);
     for (struct row_cursor in = {.rows = &rows}; !rv && in.row < rows.nrows; in.row++) {
         struct archive_name name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
         /* A file without a time normally waits for a later one that has a time. If none of AGES_MAX

@@ -72,7 +72,7 @@ static void read_gtids(struct row_cursor *in, enum answer_column column, struct 
     struct cur c = cur_of(bytes, n);
     enum flavour flavour = cur_u8(&c) == FLAVOUR_MYSQL ? FLAVOUR_MYSQL : FLAVOUR_MARIADB;
     *set = gtid_set_new(flavour);
-    if (gtid_set_decode(*set, &c, NULL) || !cur_done(&c)) {
+    if (gtid_set_decode(*set, &c, nullptr) || !cur_done(&c)) {
         in->bad = column_name(column);
     }
 }
@@ -95,7 +95,7 @@ static void read_description(struct row_cursor *in, struct archive_file *file)
 void files_forget(struct push *p)
 {
     local_file_close(p->file);
-    p->file = NULL;
+    p->file = nullptr;
     p->name.era = 0;
 }
 
@@ -118,7 +118,7 @@ static int compare_with_closed(struct push *p, const struct archive_file *file)
 /* A recovered cluster may begin an era where the archive goes on with another file. */
 static int check_era_begins(struct push *p, const struct archive_file *file)
 {
-    struct archive_name *names = NULL;
+    struct archive_name *names = nullptr;
     size_t n = 0;
     if (!file->previous.era || file->previous.era == file->name.era) {
         return 0;
@@ -173,7 +173,7 @@ static int scan_file(struct push *p, struct archive_file *file, uint32_t sum, ui
 
 static void note_time(struct progress *g, const struct archive_file *file)
 {
-    if (file->last_time > g->time && file->last_time < time(NULL) + ARCHIVE_FUTURE_S) {
+    if (file->last_time > g->time && file->last_time < time(nullptr) + ARCHIVE_FUTURE_S) {
         g->time = file->last_time;
     }
 }
@@ -233,7 +233,7 @@ static int queue_segments(struct push *p, uint64_t end, struct progress *g)
     int rv = 0;
     while (!rv && p->segments_end < end) {
         struct upload u = {.name = p->name, .from = p->segments_end};
-        struct span bytes = {NULL, 0};
+        struct span bytes = {nullptr, 0};
         rv = make_room(p, g);
         rv = rv ? rv : local_file_segment(p->file, u.from, &bytes, &p->em);
         p->segments_end += bytes.len;
@@ -256,7 +256,7 @@ static int queue_index(struct push *p, struct archive_file *file, struct archive
     if (!rv) {
         rv = queue_add(p, &(struct upload){.name = file->name, .closed = *file, .reached = next},
                        index);
-        file->before = file->after = NULL;
+        file->before = file->after = nullptr;
     }
     files_forget(p);
     return rv;
@@ -303,7 +303,7 @@ int files_upload(struct push *p, bool *more)
 {
     LOCAL_RESULT(rows);
     struct progress g = {.recorded_at = clock_seconds()};
-    int rv = push_list_files(p, "", NULL, &rows);
+    int rv = push_list_files(p, "", nullptr, &rows);
     struct archive_name first = row_file(&(struct row_cursor){.rows = &rows}, ARCHIVE_FILE_Era,
                                          ARCHIVE_FILE_File);
     if (first.era && archive_same_name(&first, &p->repeated)) {

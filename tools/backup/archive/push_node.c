@@ -90,7 +90,7 @@ int push_record(struct push *p, const char *verb, const struct archive_name *nam
     buf_printf(&sql, "ALTER ARCHIVE %" PRIu64 " %s %" PRIu64, p->epoch, verb, name->era);
     sql_literal(&sql, " ", name->file);
     buf_printf(&sql, " OFFSET %" PRIu64 " TIME %" PRIu32, offset, time);
-    return push_query(p, buf_cstr(&sql), NULL);
+    return push_query(p, buf_cstr(&sql), nullptr);
 }
 
 int push_list_files(struct push *p, const char *which, const struct archive_name *from,

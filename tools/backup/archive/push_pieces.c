@@ -39,7 +39,7 @@ static int delete_piece(struct push *p, size_t i)
 
 int pieces_list(struct push *p)
 {
-    struct archive_piece *all = NULL;
+    struct archive_piece *all = nullptr;
     size_t n = 0;
     int rv = archive_list_pieces(p->archive, &all, &n, &p->em);
     p->n_pieces = 0;

@@ -48,7 +48,7 @@ static void *upload_run(void *arg)
     }
     buf_free(&s->bytes);
     s->has_ended = true;
-    return NULL;
+    return nullptr;
 }
 
 int queue_add(struct push *p, const struct upload *upload, struct span bytes)
@@ -62,7 +62,7 @@ int queue_add(struct push *p, const struct upload *upload, struct span bytes)
     s->upload = *upload;
     buf_init(&s->bytes, bytes.len);
     buf_bytes(&s->bytes, bytes.data, bytes.len);
-    if (s->bytes.err || pthread_create(&s->thread, NULL, upload_run, s)) {
+    if (s->bytes.err || pthread_create(&s->thread, nullptr, upload_run, s)) {
         buf_free(&s->bytes);
         archive_file_free(&s->upload.closed);
         return err_set(&p->em, E_NOMEM, "cannot start a thread for an upload");
@@ -74,7 +74,7 @@ int queue_add(struct push *p, const struct upload *upload, struct span bytes)
 static struct upload_slot *queue_pop(struct upload_queue *q)
 {
     struct upload_slot *s = &q->slots[q->first];
-    pthread_join(s->thread, NULL);
+    pthread_join(s->thread, nullptr);
     q->first = (q->first + 1) % UPLOADS_MAX;
     q->n--;
     return s;
@@ -110,6 +110,6 @@ void queue_close(struct push *p)
     CHECK(p->queue.n == 0);
     for (struct upload_slot *s = p->queue.slots; s < p->queue.slots + UPLOADS_MAX; s++) {
         archive_close(s->archive);
-        s->archive = NULL;
+        s->archive = nullptr;
     }
 }

@@ -13,7 +13,7 @@ int remote_open(const struct archive_access *access, struct remote **out, struct
 {
     const char *url = access->url ? access->url : "";
     bool is_s3 = strncmp(url, "s3://", 5) == 0;
-    *out = NULL;
+    *out = nullptr;
     /* No message repeats an invalid URL: it may contain a password. */
     if (!is_s3 && strncmp(url, "file:///", 8) != 0) {
         return err_set(

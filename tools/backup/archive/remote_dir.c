@@ -168,7 +168,7 @@ static int dir_walk(struct remote *r, const struct remote_listing *listing, cons
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, folder);
     int fd = opener_open(path, O_DIRECTORY);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
     if (!dir) {
         int rv = errno == ENOENT ? 0 : err_errno(em, errno, "%s", path);
         if (fd >= 0) {

@@ -69,8 +69,8 @@ static int s3_open(struct remote *r, const char *place, const struct archive_acc
 {
     struct s3 *s3 = r->s3 = mem_new(sizeof *s3);
     const char *credentials = given->credentials_file, *ca = given->ca_file;
-    s3->credentials_file = credentials && credentials[0] ? mem_str(credentials) : NULL;
-    s3->ca_file = ca && ca[0] ? mem_str(ca) : NULL;
+    s3->credentials_file = credentials && credentials[0] ? mem_str(credentials) : nullptr;
+    s3->ca_file = ca && ca[0] ? mem_str(ca) : nullptr;
     int rv = s3_url_parse(place, &s3->url, em);
     rv = rv ? rv : opener_credentials(s3->credentials_file, s3->url.profile, &s3->credentials, em);
     if (!rv && s3->ca_file && access(ca, R_OK)) {
@@ -198,7 +198,7 @@ static void s3_put_headers(const struct s3_request *q, struct buf *headers)
     }
     /* Some services check only this hash, and a bucket with Object Lock requires it. */
     unsigned char md5[16], text[32];
-    if (EVP_Digest(q->body.data, q->body.len, md5, NULL, EVP_md5(), NULL)) {
+    if (EVP_Digest(q->body.data, q->body.len, md5, nullptr, EVP_md5(), nullptr)) {
         EVP_EncodeBlock(text, md5, sizeof md5);
         buf_printf(headers, "content-md5: %s%c", text, 0);
     }
@@ -208,7 +208,7 @@ static CURLcode s3_perform(struct s3_request *q, const char *url, const struct b
                            char *reason)
 {
     struct s3 *s3 = q->remote->s3;
-    struct curl_slist *list = NULL;
+    struct curl_slist *list = nullptr;
     for (size_t at = 0; at < headers->len; at += strlen((const char *)headers->data + at) + 1) {
         list = curl_slist_append(list, (const char *)headers->data + at);
         CHECK(list);
@@ -232,7 +232,7 @@ static CURLcode s3_perform(struct s3_request *q, const char *url, const struct b
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
     if (s3->ca_file) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, s3->ca_file);
-        curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+        curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
     }
     if (strcmp(q->method, "PUT") == 0) {
         curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
@@ -334,7 +334,7 @@ static int s3_send(struct s3_request *q, struct errmsg *em)
     s3_url_locate(&s3->url, q->key, &host, &path);
     struct s3_signed request = {q->method,       buf_cstr(&host),          s3->url.region,
                                 buf_cstr(&path), q->query ? q->query : "", q->body,
-                                time(NULL)};
+                                time(nullptr)};
     s3_sign(&s3->credentials, &request, &headers);
     s3_put_headers(q, &headers);
     CHECK(!headers.err);
@@ -452,7 +452,7 @@ static int s3_list_once(struct s3_request *q, struct errmsg *em)
 {
     char next[S3_TOKEN_SIZE];
     int rv = s3_send(q, em);
-    if (!rv && !s3_read_page((struct span){q->out->data, q->out->len}, NULL, NULL, next)) {
+    if (!rv && !s3_read_page((struct span){q->out->data, q->out->len}, nullptr, nullptr, next)) {
         q->answer.may_pass = true;
         return err_set(em, E_IO, "the answer is not a complete S3 listing; check the endpoint");
     }
@@ -504,4 +504,5 @@ static int s3_list(struct remote *r, const struct remote_listing *asked, struct 
     return 0;
 }
 
-const struct remote_kind REMOTE_S3 = {s3_open, s3_close, NULL, s3_put, s3_get, s3_remove, s3_list};
+const struct remote_kind REMOTE_S3 = {s3_open, s3_close,  nullptr, s3_put,
+                                      s3_get,  s3_remove, s3_list};

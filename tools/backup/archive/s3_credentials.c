@@ -93,7 +93,7 @@ static int credentials_from_file(const char *path, const char *profile, struct s
                        rv == E_IO ? strerror(errno) : err_text(rv));
     }
     buf_u8(&text, 0);
-    credentials_find(text.err ? NULL : (char *)text.data, profile, values);
+    credentials_find(text.err ? nullptr : (char *)text.data, profile, values);
     rv = credentials_take(values, path, out, em);
     if (rv == E_NOTFOUND) {
         err_set(
@@ -108,7 +108,7 @@ static int credentials_from_environment(struct s3_credentials *out, struct errms
 {
     const char *values[CREDENTIAL_PARTS];
     for (size_t i = 0; i < CREDENTIAL_PARTS; i++) {
-        values[i] = s3_variable(CREDENTIAL_NAMES[i], NULL);
+        values[i] = s3_variable(CREDENTIAL_NAMES[i], nullptr);
     }
     if (!values[0] != !values[1]) {
         return err_set(

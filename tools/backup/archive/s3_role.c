@@ -65,7 +65,7 @@ static char role_json_escape(struct cur *c)
         return strchr("\"\\/", one) ? one : 0;
     }
     cur_text(c, 4, hex, sizeof hex);
-    unsigned long code = strtoul(hex, NULL, 16);
+    unsigned long code = strtoul(hex, nullptr, 16);
     return code < 128 ? (char)code : 0;
 }
 
@@ -73,7 +73,7 @@ static char role_json_escape(struct cur *c)
 static bool role_json_text(struct span json, const char *name, char *to, size_t size)
 {
     LOCAL_STR(key) = mem_printf("\"%s\"", name);
-    const uint8_t *found = json.len ? memmem(json.data, json.len, key, strlen(key)) : NULL;
+    const uint8_t *found = json.len ? memmem(json.data, json.len, key, strlen(key)) : nullptr;
     if (!found) {
         return false;
     }
@@ -102,7 +102,7 @@ static bool role_parse_time(const char *text, time_t *out)
 {
     struct tm tm = {}, zone = {};
     const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
-    rest = rest ? strptime(rest + strspn(rest, ".0123456789"), "%z", &zone) : NULL;
+    rest = rest ? strptime(rest + strspn(rest, ".0123456789"), "%z", &zone) : nullptr;
     *out = timegm(&tm) - zone.tm_gmtoff;
     return rest && !*rest;
 }
@@ -139,8 +139,8 @@ static int role_send(struct role_request q, struct buf *answer, struct errmsg *e
     if (!curl) {
         return err_set(em, E_IO, "cannot initialize libcurl");
     }
-    struct curl_slist *headers = q.header ? curl_slist_append(NULL, q.header) : NULL;
-    const char *ca_file = s3_variable("AWS_CA_BUNDLE", NULL);
+    struct curl_slist *headers = q.header ? curl_slist_append(nullptr, q.header) : nullptr;
+    const char *ca_file = s3_variable("AWS_CA_BUNDLE", nullptr);
     curl_easy_setopt(curl, CURLOPT_URL, q.url);
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, q.method);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
@@ -198,7 +198,7 @@ static int role_read_token(const char *path, struct buf *token, struct errmsg *e
 
 static int role_ask_sts(const char *token_file, struct buf *answer, struct errmsg *em)
 {
-    const char *arn = s3_variable("AWS_ROLE_ARN", NULL);
+    const char *arn = s3_variable("AWS_ROLE_ARN", nullptr);
     if (!arn) {
         return err_set(em, E_INVALID, "AWS_ROLE_ARN is not set");
     }
@@ -218,8 +218,8 @@ static int role_ask_sts(const char *token_file, struct buf *answer, struct errms
     const char *url = s3_variable("AWS_ENDPOINT_URL_STS",
                                   s3_variable("AWS_ENDPOINT_URL", regional));
     return rv ? rv
-              : role_send((struct role_request){"POST", url, NULL, buf_cstr(&form), false}, answer,
-                          em);
+              : role_send((struct role_request){"POST", url, nullptr, buf_cstr(&form), false},
+                          answer, em);
 }
 
 /* Without TLS, the agent has to be on this host: on loopback, or at the address of ECS or EKS. */
@@ -229,7 +229,7 @@ static bool role_is_safe_agent(const char *url)
                                         "[fd00:ec2::23]"};
     bool is_safe = strncmp(url, "https://", 8) == 0;
     CURLU *parsed = curl_url();
-    char *host = NULL;
+    char *host = nullptr;
     if (strncmp(url, "http://", 7) == 0 && !curl_url_set(parsed, CURLUPART_URL, url, 0) &&
         !curl_url_get(parsed, CURLUPART_HOST, &host, 0)) {
         uint8_t address[4];
@@ -248,7 +248,7 @@ static int role_ask_agent(const char *url, struct buf *answer, struct errmsg *em
     if (!role_is_safe_agent(url)) {
         return err_set(em, E_INVALID, "its URL must use https, or a local address");
     }
-    const char *file = s3_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", NULL);
+    const char *file = s3_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", nullptr);
     LOCAL_SECRET(content, ANSWER_MAX);
     int rv = file ? role_read_token(file, &content, em) : 0;
     const char *token = file ? role_trim(&content)
@@ -258,7 +258,7 @@ static int role_ask_agent(const char *url, struct buf *answer, struct errmsg *em
     }
     LOCAL_SECRET(header, 2 * ANSWER_MAX);
     buf_printf(&header, "Authorization: %s", token);
-    struct role_request q = {"GET", url, token[0] ? buf_cstr(&header) : NULL, NULL, true};
+    struct role_request q = {"GET", url, token[0] ? buf_cstr(&header) : nullptr, nullptr, true};
     return rv ? rv : role_send(q, answer, em);
 }
 
@@ -284,7 +284,7 @@ static int role_ask_instance(struct buf *answer, struct errmsg *em)
     buf_printf(&header, "X-aws-ec2-metadata-token: %s", buf_cstr(answer));
 
     LOCAL_STR(list_url) = mem_printf("%s%slatest/meta-data/iam/security-credentials/", base, slash);
-    q = (struct role_request){"GET", list_url, buf_cstr(&header), NULL, true};
+    q = (struct role_request){"GET", list_url, buf_cstr(&header), nullptr, true};
     rv = role_send(q, answer, em);
     if (rv) {
         return err_wrap(em, rv, "cannot find the role of this instance");
@@ -302,10 +302,11 @@ static int role_ask_instance(struct buf *answer, struct errmsg *em)
  * different identity. */
 static int role_fetch(struct s3_credentials *out, time_t *expires, struct errmsg *em)
 {
-    const char *token_file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE", NULL);
-    const char *relative = s3_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", NULL);
-    LOCAL_STR(agent) = relative ? mem_printf("http://169.254.170.2%s", relative)
-                                : mem_str(s3_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI", NULL));
+    const char *token_file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE", nullptr);
+    const char *relative = s3_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", nullptr);
+    LOCAL_STR(agent) = relative
+                           ? mem_printf("http://169.254.170.2%s", relative)
+                           : mem_str(s3_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI", nullptr));
     LOCAL_SECRET(answer, ANSWER_MAX);
     const char *failure;
     int rv;
@@ -319,8 +320,8 @@ static int role_fetch(struct s3_credentials *out, time_t *expires, struct errmsg
         failure = MSG_NO_CREDENTIALS;
         rv = role_ask_instance(&answer, em);
     }
-    if (!rv &&
-        !s3_role_parse((struct span){answer.data, answer.len}, token_file != NULL, out, expires)) {
+    if (!rv && !s3_role_parse((struct span){answer.data, answer.len}, token_file != nullptr, out,
+                              expires)) {
         rv = err_set(em, E_IO, "invalid answer");
     }
     return rv ? err_wrap(em, rv, "%s", failure) : 0;
@@ -345,7 +346,7 @@ static int role_renew(struct errmsg *em)
         role.expires = expires;
     }
     explicit_bzero(&fresh, sizeof fresh);
-    time_t now = time(NULL), left = role.expires - now, longest = rv ? RETRY_S : RENEW_S;
+    time_t now = time(nullptr), left = role.expires - now, longest = rv ? RETRY_S : RENEW_S;
     if (rv && left <= 0) {
         return rv;
     }
@@ -356,7 +357,7 @@ static int role_renew(struct errmsg *em)
 int s3_role_credentials(struct s3_credentials *out, struct errmsg *em)
 {
     pthread_mutex_lock(&role.lock);
-    time_t wait = role.renew_at - time(NULL);
+    time_t wait = role.renew_at - time(nullptr);
     int rv = wait <= 0 || wait > RENEW_S /* the clock was set back */ ? role_renew(em) : 0;
     if (!rv) {
         *out = role.credentials;

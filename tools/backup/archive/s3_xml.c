@@ -13,7 +13,7 @@ enum { S3_KEY_SIZE = 1025 }; /* bytes, with the NUL */
 /* Skips `text` and what is before it. *before gets those bytes. */
 static bool xml_skip_past(struct cur *c, const char *text, struct cur *before)
 {
-    const uint8_t *found = cur_left(c) ? memmem(c->p, cur_left(c), text, strlen(text)) : NULL;
+    const uint8_t *found = cur_left(c) ? memmem(c->p, cur_left(c), text, strlen(text)) : nullptr;
     if (!found) {
         return false;
     }
@@ -57,8 +57,8 @@ static char xml_entity(struct cur *c)
         }
     }
     unsigned long code = name[0] != '#'   ? 0
-                         : name[1] == 'x' ? strtoul(name + 2, NULL, 16)
-                                          : strtoul(name + 1, NULL, 10);
+                         : name[1] == 'x' ? strtoul(name + 2, nullptr, 16)
+                                          : strtoul(name + 1, nullptr, 10);
     return code && code < 128 ? (char)code : '?';
 }
 
@@ -107,7 +107,7 @@ bool s3_read_page(struct span xml, void (*each)(void *arg, const char *key, uint
             return false;
         }
         if (each) {
-            each(arg, key, strtoull(size, NULL, 10));
+            each(arg, key, strtoull(size, nullptr, 10));
         }
     }
     while (xml_next(&folders, "CommonPrefixes", &item)) {

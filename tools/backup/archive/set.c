@@ -171,8 +171,9 @@ static int begin_trial(struct setting_up *s, const struct archive_access *access
 int upload_set(struct node *node, const struct archive_access *access,
                const struct set_options *options, size_t *members)
 {
-    struct setting_up s = {
-        .node = node, .id = (uint64_t)time(NULL) << 22 | (uint64_t)getpid(), .members = rows_new()};
+    struct setting_up s = {.node = node,
+                           .id = (uint64_t)time(nullptr) << 22 | (uint64_t)getpid(),
+                           .members = rows_new()};
     int outcome = check_access(access);
     outcome = outcome ? outcome : begin_trial(&s, access);
     if (outcome) {

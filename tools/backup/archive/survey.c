@@ -38,7 +38,7 @@ int survey_note_result(struct archive *a, struct surveyed_file *file,
     enum damage_kind kind = rv == E_NOTFOUND  ? DAMAGE_MISSING
                             : rv == E_CORRUPT ? DAMAGE_CORRUPT
                                               : DAMAGE_REFUSED;
-    char *key = object ? layout_key(a->cluster, object) : NULL;
+    char *key = object ? layout_key(a->cluster, object) : nullptr;
     /* The last piece is read twice: for the description, and then among all pieces. */
     struct damage *first = file->damages;
     if (first && !first->key && strcmp(first->text, em->text) == 0) {
@@ -95,13 +95,14 @@ int survey_describe(const void *arg, struct archive *a, struct surveyed_file *fi
     }
     rv = archive_describe(a, &file->name, &file->file, em);
     if (rv != E_NOTFOUND) {
-        return survey_note_result(a, file, NULL, rv, em);
+        return survey_note_result(a, file, nullptr, rv, em);
     }
     LOCAL_OBJECTS(pieces);
     rv = archive_list_objects(a, LAYOUT_PIECE, &file->name, &pieces, em);
     file->is_gone = !pieces.n;
     if (pieces.n) {
-        survey_add_damage(file, DAMAGE_MISSING, NULL, "bytes before its first piece are missing");
+        survey_add_damage(file, DAMAGE_MISSING, nullptr,
+                          "bytes before its first piece are missing");
     }
     return rv;
 }
@@ -123,7 +124,7 @@ static void survey_print_difference(const struct gtid_set *end, const struct gti
     }
     bool lacks = !gtid_set_subset(after, before);
     if (lacks || !gtid_set_subset(before, after)) {
-        LOCAL_GTIDS(only) = gtid_lacking(lacks ? after : before, lacks ? before : after, NULL);
+        LOCAL_GTIDS(only) = gtid_lacking(lacks ? after : before, lacks ? before : after, nullptr);
         buf_str(out, lacks ? "the archive is missing " : "this file begins without ");
         gtid_lacking_print(only, lacks ? before : after, GTIDS_SHOWN, out);
     }
@@ -135,7 +136,7 @@ static int survey_find_lost_description(struct survey *s, struct surveyed_file *
                                         struct errmsg *em)
 {
     struct layout_object object = {.kind = LAYOUT_DESCRIPTION, .name = file->file.previous};
-    int rv = archive_get_object(s->archive, &object, NULL, NULL, em);
+    int rv = archive_get_object(s->archive, &object, nullptr, nullptr, em);
     if (rv != E_NOTFOUND) {
         return rv == E_CORRUPT ? 0 : rv;
     }
@@ -166,16 +167,17 @@ static int survey_check_link(struct survey *s, const struct surveyed_file *befor
     if (is_next && before->file.is_closed) {
         file->begins_range = gtids.len > 0;
         if (gtids.len) {
-            survey_add_damage(file, DAMAGE_GAP, NULL,
+            survey_add_damage(file, DAMAGE_GAP, nullptr,
                               "its GTIDs do not continue those of the file before it: %s",
                               buf_cstr(&gtids));
         }
         return 0;
     }
     if (before) {
-        survey_add_damage(file, DAMAGE_GAP, NULL, "the file before it, %" PRIu64 "/%s, is %s%s%s",
-                          previous->era, previous->file, is_next ? "incomplete" : "missing",
-                          gtids.len ? "; " : "", buf_cstr(&gtids));
+        survey_add_damage(file, DAMAGE_GAP, nullptr,
+                          "the file before it, %" PRIu64 "/%s, is %s%s%s", previous->era,
+                          previous->file, is_next ? "incomplete" : "missing", gtids.len ? "; " : "",
+                          buf_cstr(&gtids));
     }
     return survey_find_lost_description(s, file, em);
 }
@@ -244,7 +246,7 @@ static int survey_list_again(struct survey *s, struct errmsg *em)
         struct surveyed_file *file = &s->files[s->n++];
         file->name = names[i];
         struct surveyed_file *known =
-            old.n ? bsearch(file, old.files, old.n, sizeof *file, survey_compare_files) : NULL;
+            old.n ? bsearch(file, old.files, old.n, sizeof *file, survey_compare_files) : nullptr;
         if (known && !known->damages && known->file.is_closed) {
             *file = *known;
             known->file = (struct archive_file){};
@@ -275,7 +277,7 @@ static void survey_drop_leftovers(struct survey *s)
 /* If every file is refused, then the key is wrong, and not the archive. */
 static int survey_check_access(const struct survey *s, struct errmsg *em)
 {
-    const struct damage *refusal = NULL;
+    const struct damage *refusal = nullptr;
     for (size_t i = 0; i < s->n; i++) {
         const struct surveyed_file *file = &s->files[i];
         if (file->file.name.era) {
@@ -296,7 +298,7 @@ static int survey_round(struct survey *s, const struct survey_work *examine, str
     survey_drop_leftovers(s);
     rv = survey_check_access(s, em);
     for (size_t i = 0; !rv && !s->n_chosen && i < s->n; i++) {
-        rv = survey_check_link(s, i ? &s->files[i - 1] : NULL, &s->files[i], em);
+        rv = survey_check_link(s, i ? &s->files[i - 1] : nullptr, &s->files[i], em);
     }
     return rv;
 }
@@ -322,5 +324,6 @@ int survey_run(struct survey *s, const struct survey_work *examine, struct errms
 
 int survey_list(struct survey *s, struct errmsg *em)
 {
-    return survey_run(s, &(struct survey_work){"listed", LIST_THREADS, survey_describe, NULL}, em);
+    return survey_run(s, &(struct survey_work){"listed", LIST_THREADS, survey_describe, nullptr},
+                      em);
 }

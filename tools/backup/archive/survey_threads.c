@@ -64,7 +64,7 @@ static void *crew_work(void *arg)
         }
     }
     crew->running--;
-    return NULL;
+    return nullptr;
 }
 
 int survey_for_each(struct survey *s, const struct survey_work *work, struct errmsg *em)
@@ -78,7 +78,7 @@ int survey_for_each(struct survey *s, const struct survey_work *work, struct err
         member->crew = &crew;
         crew.running++;
         int rv = archive_open(&s->access, archive_cluster(s->archive), &member->archive, &why);
-        if (!rv && pthread_create(&member->thread, NULL, crew_work, member)) {
+        if (!rv && pthread_create(&member->thread, nullptr, crew_work, member)) {
             rv = err_set(&why, E_NOMEM, "cannot start a thread");
         }
         if (rv) {
@@ -95,7 +95,7 @@ int survey_for_each(struct survey *s, const struct survey_work *work, struct err
     }
     progress_clear();
     for (size_t i = 0; i < started; i++) {
-        pthread_join(members[i].thread, NULL);
+        pthread_join(members[i].thread, nullptr);
         archive_close(members[i].archive);
     }
     mem_free(members);

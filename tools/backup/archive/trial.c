@@ -100,7 +100,7 @@ static int compare_names(const void *a, const void *b)
 
 static struct found_file *find_file(const struct listing *l, const struct archive_name *name)
 {
-    return l->n ? bsearch(name, l->files, l->n, sizeof *l->files, compare_names) : NULL;
+    return l->n ? bsearch(name, l->files, l->n, sizeof *l->files, compare_names) : nullptr;
 }
 
 static void count_object(void *arg, const char *key, uint64_t size)
@@ -132,7 +132,7 @@ static int find_in_listing(struct push *p, const struct listing *l)
     while (!rv && has) {
         LOCAL_RESULT(rows);
         (void)trial_goes_on(p);
-        rv = push_list_files(p, "OLDEST", name->era ? name : NULL, &rows);
+        rv = push_list_files(p, "OLDEST", name->era ? name : nullptr, &rows);
         has = rows.nrows > 0;
         for (struct row_cursor in = {.rows = &rows}; !rv && has && in.row < rows.nrows; in.row++) {
             *name = row_file(&in, ARCHIVE_FILE_Era, ARCHIVE_FILE_File);
@@ -148,7 +148,7 @@ static int find_in_listing(struct push *p, const struct listing *l)
 static int find_lacking_file(struct push *p)
 {
     struct archive *archive = p->trial.archive;
-    struct archive_name *names = NULL;
+    struct archive_name *names = nullptr;
     struct listing l = {.push = p};
     int rv = archive_list_names(archive, &names, &l.n, &p->em);
     l.n = rv ? 0 : l.n;
@@ -201,7 +201,7 @@ static void report_trial(struct push *p)
         buf_printf(&sql, " %" PRIu64, p->trial.lacking.era);
         sql_literal(&sql, " ", p->trial.lacking.file);
     }
-    (void)push_query(p, buf_cstr(&sql), NULL); /* the next turn reports again */
+    (void)push_query(p, buf_cstr(&sql), nullptr); /* the next turn reports again */
 }
 
 void trial_follow(struct push *p)

@@ -20,12 +20,12 @@ static int verify_segments(struct archive *a, struct surveyed_file *file, struct
     for (uint64_t at = 0; !rv && at < file->file.size; at += ARCHIVE_SEGMENT) {
         struct layout_object segment = layout_segment(&file->name, file->file.size, at);
         buf_reset(&bytes);
-        rv = archive_get_object(a, &segment, &bytes, NULL, em);
+        rv = archive_get_object(a, &segment, &bytes, nullptr, em);
         rv = survey_note_result(a, file, &segment, rv, em);
         sum = crc32c_of(sum, bytes.data, bytes.len);
     }
     if (!rv && !file->damages && file->file.sum && sum != file->file.sum) {
-        survey_add_damage(file, DAMAGE_CORRUPT, NULL,
+        survey_add_damage(file, DAMAGE_CORRUPT, nullptr,
                           "checksum mismatch between its segments and its description");
     }
     return rv;
@@ -35,7 +35,7 @@ static int verify_index(struct archive *a, struct surveyed_file *file, struct er
 {
     LOCAL_BUF(index, OBJECT_MAX);
     struct layout_object object = {.kind = LAYOUT_INDEX, .name = file->name};
-    int rv = archive_get_object(a, &object, &index, NULL, em);
+    int rv = archive_get_object(a, &object, &index, nullptr, em);
     if (!rv && index_check_sealed(index.data, index.len, file->name.era, file->name.file,
                                   file->file.size, em)) {
         rv = err_wrap(em, E_CORRUPT, "its index does not fit");
@@ -55,12 +55,12 @@ static int verify_parts(struct archive *a, struct surveyed_file *file, struct er
     for (size_t i = 0; !rv && i < parts.n; i++) {
         const struct layout_object *part = &parts.items[i];
         if (is_open && part->from > end) {
-            survey_add_damage(file, DAMAGE_MISSING, NULL,
+            survey_add_damage(file, DAMAGE_MISSING, nullptr,
                               "its bytes from %" PRIu64 " to %" PRIu64 " are missing", end,
                               part->from);
         }
         end = part->to > end ? part->to : end;
-        rv = archive_get_object(a, part, NULL, NULL, em);
+        rv = archive_get_object(a, part, nullptr, nullptr, em);
         /* A piece that has gone since the listing was replaced by a segment. */
         rv = rv == E_NOTFOUND ? 0 : survey_note_result(a, file, part, rv, em);
     }
@@ -71,7 +71,7 @@ static int verify_parts(struct archive *a, struct surveyed_file *file, struct er
 static int verify_mark(struct archive *a, struct surveyed_file *file, struct errmsg *em)
 {
     struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = file->name};
-    int rv = archive_get_object(a, &mark, NULL, NULL, em);
+    int rv = archive_get_object(a, &mark, nullptr, nullptr, em);
     return rv == E_NOTFOUND ? 0 : survey_note_result(a, file, &mark, rv, em);
 }
 
@@ -90,5 +90,6 @@ static int verify_file(const void *arg, struct archive *a, struct surveyed_file 
 
 int survey_verify(struct survey *s, struct errmsg *em)
 {
-    return survey_run(s, &(struct survey_work){"verified", VERIFY_THREADS, verify_file, NULL}, em);
+    return survey_run(s, &(struct survey_work){"verified", VERIFY_THREADS, verify_file, nullptr},
+                      em);
 }

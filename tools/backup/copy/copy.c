@@ -31,7 +31,7 @@ bool copy_set_gtids(struct run *r, struct server *s, const struct gtid_set *gtid
     /* A position has only the newest GTID of each domain. Without the older sources' GTIDs in its
      * binlog state, the server would seem to lack their transactions. */
     LOCAL_GTIDS(state) = gtid_set_new(FLAVOUR_MARIADB);
-    for (size_t at = 0; gtid_set_next(r->held, &at, &held, NULL);) {
+    for (size_t at = 0; gtid_set_next(r->held, &at, &held, nullptr);) {
         if (gtid_set_newest(gtids, held.domain, &newest)) {
             if (held.gno < newest.gno) {
                 (void)gtid_set_add(state, &held);
@@ -58,5 +58,5 @@ uint64_t copy_ask_size(struct run *r, struct server *s)
     const char *bytes = server_scan_catalog(
         r, s,
         "SELECT SUM(DATA_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
-    return strtoull(bytes, NULL, 10);
+    return strtoull(bytes, nullptr, 10);
 }

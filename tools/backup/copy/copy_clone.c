@@ -59,10 +59,10 @@ static bool clone_kill_one(struct run *r, struct server *s, const char *conditio
 {
     unsigned long id = strtoul(
         server_value(r, s, "SELECT ID FROM information_schema.PROCESSLIST WHERE %s", condition),
-        NULL, 10);
+        nullptr, 10);
     struct attempt attempt = run_attempt(r);
     if (id && !server_change(r, s, "KILL %lu", id) && s->conn && r->failure.number) {
-        run_recover(r, attempt, NULL); /* it has just ended */
+        run_recover(r, attempt, nullptr); /* it has just ended */
     }
     return id;
 }
@@ -75,7 +75,7 @@ static void clone_uninstall(struct run *r, struct server *s)
     read_only_admit_administrators(r, s);
     struct attempt attempt = run_attempt(r);
     server_change(r, s, "UNINSTALL PLUGIN clone");
-    while (!run_ok(r) && r->failure.number == PLUGIN_IN_USE && run_recover(r, attempt, NULL) &&
+    while (!run_ok(r) && r->failure.number == PLUGIN_IN_USE && run_recover(r, attempt, nullptr) &&
            run_wait(r, &w, "%s still uses the CLONE plugin", s->name)) {
         clone_kill_one(r, s, "COMMAND = 'clone'");
         server_ask(r, s, "UNINSTALL PLUGIN clone");
@@ -110,7 +110,7 @@ bool clone_clean_up(struct run *r, struct server *s)
         value_is_yes(
             server_value(r, s, "SELECT GET_LOCK(%s, 3)", server_lock_name(r, DONOR_LOCK).sql))) {
         if (has_account) {
-            clone_change_account(r, s, NULL);
+            clone_change_account(r, s, nullptr);
         }
         if (has_our_plugin && clone_has_plugin(r, s)) {
             clone_uninstall(r, s);
@@ -144,14 +144,14 @@ static uint64_t clone_show_progress(struct copy *c)
     if (server_ask(
             r, c->recipient,
             "SELECT SUM(DATA) AS Done, SUM(ESTIMATE) AS Total, SUM(STAGE = 'REDO COPY' AND STATE <> 'Completed') AS Copying FROM performance_schema.clone_progress")) {
-        copy_show_progress(strtoull(run_cell(r, 0, "Done"), NULL, 10),
-                           strtoull(run_cell(r, 0, "Total"), NULL, 10));
+        copy_show_progress(strtoull(run_cell(r, 0, "Done"), nullptr, 10),
+                           strtoull(run_cell(r, 0, "Total"), nullptr, 10));
         if (value_is_yes(run_cell(r, 0, "Copying"))) {
-            done = strtoull(run_cell(r, 0, "Done"), NULL, 10);
+            done = strtoull(run_cell(r, 0, "Done"), nullptr, 10);
         }
     }
     /* The server may be shutting down already. The answer to CLONE decides. */
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     return done;
 }
 
@@ -184,7 +184,7 @@ static void clone_run_once(struct copy *c, const char *sql, bool *is_deadlocked)
         struct attempt attempt = run_attempt(r);
         /* This also keeps the connection that has the lock alive. */
         *is_deadlocked = appliers_are_stalled(r, c->donor, &stall);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         if (*is_deadlocked) {
             run_fail(r, ERROR_copy_stalled,
                      "CLONE was cancelled, because neither it nor the appliers of %s made progress",
@@ -250,7 +250,7 @@ bool clone_await_restart(struct copy *c, uint64_t started)
     struct attempt attempt = run_attempt(r);
     while (run_ok(r) &&
            !(server_open(r, &s, name) && server_start_time(r, &s) != started && run_ok(r))) {
-        LOCAL_STR(reason) = mem_str(run_recover(r, attempt, NULL) ? r->failure.text : "");
+        LOCAL_STR(reason) = mem_str(run_recover(r, attempt, nullptr) ? r->failure.text : "");
         run_wait(r, &w, "%s has not started again yet. %s", name, reason);
     }
     return run_ok(r) && server_open(r, c->recipient, name);
@@ -258,8 +258,8 @@ bool clone_await_restart(struct copy *c, uint64_t started)
 
 const char *const *clone_privileges(bool on_donor)
 {
-    static const char *const of_donor[] = {"BACKUP_ADMIN", "CREATE USER", NULL};
-    static const char *const of_recipient[] = {"CLONE_ADMIN", NULL};
+    static const char *const of_donor[] = {"BACKUP_ADMIN", "CREATE USER", nullptr};
+    static const char *const of_recipient[] = {"CLONE_ADMIN", nullptr};
     return on_donor ? of_donor : of_recipient;
 }
 

@@ -184,9 +184,9 @@ static void definitions_read_object(struct reading *in, const struct object_clas
                                     const struct result *list, size_t row, struct buf *script)
 {
     struct run *r = in->c->r;
-    const char *keyword = result_value(list, row, 0, NULL),
-               *database = result_value(list, row, 1, NULL),
-               *name = result_value(list, row, 2, NULL);
+    const char *keyword = result_value(list, row, 0, nullptr),
+               *database = result_value(list, row, 1, nullptr),
+               *name = result_value(list, row, 2, nullptr);
     LOCAL_BUF(use, RUN_TEXT_MAX);
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
     LOCAL_BUF(statements, DUMP_SCRIPT_MAX);
@@ -298,7 +298,7 @@ bool dump_load_script(struct run *r, struct dumping *g, struct buf *script)
             struct attempt attempt = run_attempt(r);
             if (!definitions_load_object(g, definitions_next(&c)) && may_postpone &&
                 definitions_may_succeed_later(r->failure.number)) {
-                run_recover(r, attempt, NULL);
+                run_recover(r, attempt, nullptr);
                 dump_send(g, (struct span){(const uint8_t *)DUMP_SETTINGS, strlen(DUMP_SETTINGS)});
                 buf_bytes(&postponed, start, (size_t)(c.p - start));
             }

@@ -77,7 +77,7 @@ static void dump_check_definitions(struct run *r, struct server *d)
             "a dump leaves out the schema sys, and so the table sys.%s of %s. Move that table to another database",
             table, d->name);
     }
-    column_definitions_list(r, d, NULL, &columns);
+    column_definitions_list(r, d, nullptr, &columns);
     for (size_t i = 0; i < columns.nrows && run_ok(r); i++) {
         LOCAL_BUF(values, RUN_TEXT_MAX);
         const char *what = run_cell_in(r, &columns, i, "what"),
@@ -101,7 +101,7 @@ static void dump_check_time_zone(struct copy *c)
     struct run *r = c->r;
     LOCAL_BUF(names, RUN_TEXT_MAX);
     LOCAL_SERVER(source);
-    time_zone_put_names(r, c->donor, NULL, true, &names);
+    time_zone_put_names(r, c->donor, nullptr, true, &names);
     if (!names.len || !server_open(r, &source, run_status(r, STATUS_source))) {
         return;
     }
@@ -115,7 +115,7 @@ static void dump_check_time_zone(struct copy *c)
 
 const char *const DUMP_PRIVILEGES[] = {"CREATE",        "DROP",        "ALTER",
                                        "INSERT",        "CREATE VIEW", "CREATE ROUTINE",
-                                       "ALTER ROUTINE", "REFERENCES",  NULL};
+                                       "ALTER ROUTINE", "REFERENCES",  nullptr};
 
 bool dump_check(struct copy *c)
 {
@@ -255,7 +255,7 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
         /* A MariaDB source may have applied a domain as a replica, and never have logged it. */
         struct gtid_set *gtids = lossless_begin_unlocked_snapshot(r, reader);
         struct gtid applied, logged;
-        for (size_t at = 0; d->applied && gtid_set_next(d->applied, &at, &applied, NULL);) {
+        for (size_t at = 0; d->applied && gtid_set_next(d->applied, &at, &applied, nullptr);) {
             if (!gtid_set_newest(gtids, applied.domain, &logged) &&
                 gtid_set_contains(r->held, &applied)) {
                 (void)gtid_set_add(gtids, &applied);
@@ -270,7 +270,7 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
             return gtids;
         }
         gtid_set_free(gtids);
-        run_recover(r, attempt, NULL); /* its commits never pause */
+        run_recover(r, attempt, nullptr); /* its commits never pause */
     }
     dump_lock_donor(c);
     server_ask(r, reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT");
@@ -278,7 +278,7 @@ static struct gtid_set *dump_begin_snapshot(struct copy *c, struct server *reade
     if (c->from_source) {
         dump_unlock_donor(c);
     }
-    return run_ok(r) ? gtid_set_copy(d->applied ? d->applied : d->has) : NULL;
+    return run_ok(r) ? gtid_set_copy(d->applied ? d->applied : d->has) : nullptr;
 }
 
 /* Activates the donor's accounts, except that of its gate. The recipient keeps its own, whose
@@ -294,7 +294,8 @@ static void dump_activate_accounts(struct run *r, struct server *s, const char *
         server_change(r, s, "GRANT %s ON *.* TO " GATE_LOCAL_ACCOUNT, s->dialect.gate_privileges);
     }
     run_recover(r, attempt,
-                create_gate[0] ? "the gate has no usable account until the server restarts" : NULL);
+                create_gate[0] ? "the gate has no usable account until the server restarts"
+                               : nullptr);
 }
 
 static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
@@ -315,7 +316,7 @@ static void dump_and_load(struct copy *c, struct server *reader, uint64_t size)
     LOCAL_STR(create_gate) =
         mem_str(server_value(r, c->recipient, "SHOW CREATE USER " GATE_LOCAL_ACCOUNT));
     if (c->recipient->conn && r->failure.number) {
-        run_recover(r, attempt, NULL); /* it has no gate */
+        run_recover(r, attempt, nullptr); /* it has no gate */
     }
     dump_open_load(c, &load);
     dump_load_script(r, &g, &before_rows);

@@ -96,7 +96,7 @@ void dump_table(struct copy *c, struct dumping *g, struct server *reader, const 
     lossless_describe(c->r, reader, database, name, &table);
     c->locked_table = buf_cstr(&quoted);
     inserts_read(c->r, reader, &table, c->locked_table, c->locked_table, &sink);
-    c->locked_table = NULL;
+    c->locked_table = nullptr;
 }
 
 bool dump_open_reader(struct copy *c, struct server *reader)
@@ -126,7 +126,7 @@ bool dump_rows(struct copy *c, struct dumping *g, struct server *reader,
     for (size_t i = 0; i < tables->nrows && run_ok(c->r); i++) {
         server_ask(c->r, reader, "SAVEPOINT no_table");
         dump_table(c, g, reader, run_cell_in(c->r, tables, i, "TABLE_SCHEMA"),
-                   run_cell_in(c->r, tables, i, "TABLE_NAME"), NULL);
+                   run_cell_in(c->r, tables, i, "TABLE_NAME"), nullptr);
         server_ask(c->r, reader, "ROLLBACK TO SAVEPOINT no_table"); /* ends the lock */
     }
     return run_ok(c->r);

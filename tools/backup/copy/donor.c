@@ -93,7 +93,7 @@ void donor_confirm(struct copy *c)
 {
     struct run *r = c->r;
     struct server *d = c->donor;
-    const char *harm = NULL;
+    const char *harm = nullptr;
     if (!c->from_source) {
         return;
     }
@@ -124,7 +124,7 @@ static bool donor_try(struct copy *c, const char *address, struct buf *reasons,
     }
     buf_printf(reasons, "\n  %s", c->r->failure.text);
     failure_add_causes(&c->r->failure, causes);
-    run_recover(c->r, attempt, NULL);
+    run_recover(c->r, attempt, nullptr);
     return false;
 }
 

@@ -109,7 +109,7 @@ static uint64_t rows_stream(struct run *r, struct server *reader, const struct e
     }
     for (bool more = run_ok(r); more;) {
         more = rows_next(r, sink, reader, &row);
-        if (more && !value_is_yes(result_value(&row, 0, row.ncols - 1, NULL))) {
+        if (more && !value_is_yes(result_value(&row, 0, row.ncols - 1, nullptr))) {
             more = sink->accept_inexact(sink->arg);
         }
         if (more) {

@@ -73,7 +73,7 @@ static bool backup_records_read_keys(struct run *r, struct backup_place *place)
         snprintf(place->key_links, sizeof place->key_links, "%s",
                  rows_text(&rows, 0, ARCHIVE_KEY_Links));
     } else if (r->failure.number == NEEDS_PRIVILEGE) {
-        run_recover(r, attempt, NULL); /* for a monitor, the key file has to suffice */
+        run_recover(r, attempt, nullptr); /* for a monitor, the key file has to suffice */
     }
     return run_ok(r);
 }
@@ -191,7 +191,8 @@ bool backup_records_start(struct run *r, uint32_t server_id, const struct gtid_s
     struct attempt attempt = run_attempt(r);
     if (!backup_records_alter(r, id, "START", buf_cstr(&gtids), options)) {
         id[0] = '\0';
-        return if_due && r->failure.number == ERROR_step_refused && run_recover(r, attempt, NULL);
+        return if_due && r->failure.number == ERROR_step_refused &&
+               run_recover(r, attempt, nullptr);
     }
     snprintf(lease.id, sizeof lease.id, "%s", id);
     snprintf(lease.renewal, sizeof lease.renewal, "RENEW SERVER %" PRIu32, server_id);
@@ -318,7 +319,7 @@ static void backup_records_report(struct run *r, const char *id, uint32_t server
     if (id[0] || backup_records_new_id(r, server_id, new_id)) {
         backup_records_alter(r, id[0] ? id : new_id, step, line, options);
     }
-    run_recover(r, attempt, id[0] ? "cannot update the cluster's record of the backup" : NULL);
+    run_recover(r, attempt, id[0] ? "cannot update the cluster's record of the backup" : nullptr);
     run_cleanup_end(r, &cleanup);
 }
 

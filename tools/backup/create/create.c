@@ -34,7 +34,7 @@ static bool create_log_in(struct creation *c)
     static char own_name[64];
     struct run *r = c->r;
     if (r->options.user || r->options.password_file) {
-        server_prepare_login_without_node(r, (struct server_list){NULL, 0});
+        server_prepare_login_without_node(r, (struct server_list){nullptr, 0});
     } else if (c->local.dialect.has_mariadb_backup) {
         const struct passwd *user = getpwuid(c->local.user.uid);
         struct attempt attempt = run_attempt(r);
@@ -44,8 +44,8 @@ static bool create_log_in(struct creation *c)
         if (local_server_open(r, &c->local, &c->server)) {
             return true;
         }
-        run_recover(r, attempt, NULL);
-        r->options.user = NULL;
+        run_recover(r, attempt, nullptr);
+        r->options.user = nullptr;
     }
     if (run_ok(r) && !local_server_open(r, &c->local, &c->server)) {
         run_explain(
@@ -106,7 +106,7 @@ static bool create_check_server(struct creation *c, bool is_copied)
     restorable_check(c);
     c->size =
         strtoull(server_value(r, s, "SELECT SUM(Bytes) FROM (%s) t", s->dialect.tablespaces_query),
-                 NULL, 10);
+                 nullptr, 10);
     s->extra_time -= CATALOG_S;
     return run_ok(r);
 }
@@ -135,11 +135,11 @@ static void create_remove_errant(struct creation *c)
 static bool create_publish(struct creation *c)
 {
     struct run *r = c->r;
-    struct archive *archive = NULL;
+    struct archive *archive = nullptr;
     struct errmsg em;
     backup_records_await_archive(r, c->manifest.id, c->manifest.gtids);
     run_sql(r, "SHOW ARCHIVE");
-    c->manifest.era = strtoull(rows_text(&r->rows, 0, ARCHIVE_Next_file), NULL, 10);
+    c->manifest.era = strtoull(rows_text(&r->rows, 0, ARCHIVE_Next_file), nullptr, 10);
     if (run_ok(r) && (archive_open(&c->place.access, c->place.cluster, &archive, &em) ||
                       backup_put_manifest(archive, &c->manifest, &em))) {
         run_fail(r, ERROR_archive_error, "%s", em.text);
@@ -167,7 +167,7 @@ static bool create_backup(struct creation *c)
 {
     struct run *r = c->r;
     struct backup_manifest *m = &c->manifest;
-    if (!backup_records_find_place(r, &c->options->access, NULL, &c->place) ||
+    if (!backup_records_find_place(r, &c->options->access, nullptr, &c->place) ||
         !create_check_all(c)) {
         return false;
     }
@@ -182,7 +182,7 @@ static bool create_backup(struct creation *c)
     if (r->options.dry_run) {
         return true;
     }
-    m->started = (uint64_t)time(NULL);
+    m->started = (uint64_t)time(nullptr);
     m->gtids = gtid_set_new(c->server.dialect.flavour);
     (void)(m->method == BACKUP_CLONE ? create_with_clone(c) : create_with_tool(c));
     progress_clear();
@@ -202,9 +202,9 @@ static void create_report(struct creation *c)
     if (m->gtids) {
         gtid_set_print(m->gtids, &gtids);
     }
-    json_str(&r->json, "id", m->gtids ? m->id : NULL);
-    json_str(&r->json, "method", m->id[0] ? backup_method_name(m->method) : NULL);
-    json_str(&r->json, "gtids", m->gtids ? buf_cstr(&gtids) : NULL);
+    json_str(&r->json, "id", m->gtids ? m->id : nullptr);
+    json_str(&r->json, "method", m->id[0] ? backup_method_name(m->method) : nullptr);
+    json_str(&r->json, "gtids", m->gtids ? buf_cstr(&gtids) : nullptr);
     json_u64(&r->json, "size", m->stream.size);
     json_u64(&r->json, "stored", m->stream.stored);
     if (m->gtids) {
@@ -223,12 +223,12 @@ static bool create_is_outdated(struct creation *c)
 {
     struct run *r = c->r;
     struct attempt attempt = run_attempt(r);
-    struct archive *archive = NULL;
-    struct backup_id *ids = NULL;
+    struct archive *archive = nullptr;
+    struct backup_id *ids = nullptr;
     struct errmsg em;
     size_t n = 0;
     LOCAL_MANIFEST(newest);
-    bool has_backup = backup_records_find_place(r, &c->options->access, NULL, &c->place) &&
+    bool has_backup = backup_records_find_place(r, &c->options->access, nullptr, &c->place) &&
                       create_describe_server(c) &&
                       !archive_open(&c->place.access, c->place.cluster, &archive, &em) &&
                       !backup_list(archive, &ids, &n, &em) &&
@@ -238,7 +238,7 @@ static bool create_is_outdated(struct creation *c)
     struct dialect then = dialect_of_greeting(newest.server_version);
     archive_close(archive);
     mem_free(ids);
-    run_recover(r, attempt, NULL); /* a backup that is due reports the same error */
+    run_recover(r, attempt, nullptr); /* a backup that is due reports the same error */
     return has_backup && (dialect_is_older_series(&then, &c->server.dialect) ||
                           (is_own && (!dialect_is_same_series(&then, &c->server.dialect) ||
                                       strcmp(newest.settings, c->manifest.settings) != 0)));
@@ -319,7 +319,7 @@ void backup_find_obstacles(struct run *r, const struct create_options *options,
     }
     if (attempt.began_ok && !run_ok(r)) {
         buf_printf(obstacles, "\n%s", r->failure.text);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     server_close(&c->server);
     backup_manifest_free(&c->manifest);

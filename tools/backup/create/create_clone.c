@@ -88,7 +88,7 @@ static bool staging_install_plugin(struct run *r, struct server *s)
 static int staging_find_recent(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
     (void)path, (void)ftw;
-    return type == FTW_F && st->st_mtime + APPLIER_STALL_S > time(NULL);
+    return type == FTW_F && st->st_mtime + APPLIER_STALL_S > time(nullptr);
 }
 
 static bool staging_is_deadlocked(struct creation *c, const char *dir, struct applier_stall *stall)
@@ -115,7 +115,7 @@ struct watchdog {
     sigset_t all;
     char byte;
     sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, NULL);
+    sigprocmask(SIG_BLOCK, &all, nullptr);
     (void)setsid();
     (void)dup2(lifeline, STDIN_FILENO);
     closefrom(STDERR_FILENO + 1);
@@ -148,7 +148,7 @@ static void staging_stop_watchdog(const struct watchdog *w)
 {
     if (w->pid > 0) {
         kill(w->pid, SIGKILL);
-        (void)waitpid(w->pid, NULL, 0);
+        (void)waitpid(w->pid, nullptr, 0);
     }
     close(w->lifeline);
 }
@@ -200,7 +200,7 @@ static bool staging_clone_once(struct creation *c, const char *dir, bool *is_dea
     struct run *r = c->r;
     struct server *s = &c->server;
     uint64_t old_limit = strtoull(server_value(r, s, "SELECT @@GLOBAL.clone_max_data_bandwidth"),
-                                  NULL, 10);
+                                  nullptr, 10);
     if (!server_change(r, s, "SET GLOBAL clone_max_data_bandwidth = %" PRIu64,
                        (c->rate + (1 << 20) - 1) >> 20)) {
         return false;
@@ -209,7 +209,7 @@ static bool staging_clone_once(struct creation *c, const char *dir, bool *is_dea
     bool has_failed = !run_ok(r);
     struct cleanup cleanup = run_cleanup_begin(r);
     struct attempt attempt = run_attempt(r);
-    if (!server_ask(r, s, "DO 0") && run_recover(r, attempt, NULL)) {
+    if (!server_ask(r, s, "DO 0") && run_recover(r, attempt, nullptr)) {
         server_reconnect(r, s);
     }
     if (has_failed) {
@@ -250,7 +250,7 @@ static bool staging_recover(struct creation *c, const char *dir)
         (void)gtid_set_union(c->manifest.gtids, copy.server.has);
         private_server_stop(r, &copy);
     }
-    r->tick = NULL;
+    r->tick = nullptr;
     return run_ok(r);
 }
 
@@ -280,9 +280,10 @@ bool create_with_clone(struct creation *c)
     if (!staging_install_plugin(r, &c->server) || !staging_clone(c, dir)) {
         return false;
     }
-    c->manifest.finished = (uint64_t)time(NULL);
-    const char *argv[] = {tar, "-c", "-b", "2048", "-f", "-", "--exclude=#ib_redo*_tmp", ".", NULL};
+    c->manifest.finished = (uint64_t)time(nullptr);
+    const char *argv[] = {tar, "-c",   "-b", "2048", "-f", "-", "--exclude=#ib_redo*_tmp",
+                          ".", nullptr};
     return staging_recover(c, dir) &&
            create_upload(c, (struct program_options){argv, .owner = c->local.user, .dir = dir},
-                         NULL);
+                         nullptr);
 }

@@ -30,7 +30,7 @@ static inline void create_require(struct creation *c, void (*check)(struct creat
     check(c);
     if (c->obstacles && attempt.began_ok && !run_ok(c->r)) {
         buf_printf(c->obstacles, "\n%s", c->r->failure.text);
-        run_recover(c->r, attempt, NULL);
+        run_recover(c->r, attempt, nullptr);
     }
 }
 

@@ -47,7 +47,7 @@ static char *settings_machine_zone(void)
         return mem_str(target);
     }
     const char *line = input_read_path("/etc/localtime", &file) || !file.len
-                           ? NULL
+                           ? nullptr
                            : memrchr(buf_cstr(&file), '\n', file.len - 1);
     return line ? mem_printf("%.*s", (int)strcspn(line + 1, "\n"), line + 1) : mem_str("");
 }

@@ -18,17 +18,17 @@ bool create_check_tool(struct creation *c)
 /* Returns the quoted text after the last occurrence of `label`, or NULL. */
 static char *create_logged_value(const char *log, const char *label)
 {
-    const char *value = NULL;
+    const char *value = nullptr;
     for (const char *at = log; (at = strstr(at, label));) {
         value = at += strlen(label);
     }
     return value && strchr(value, '\'') ? mem_printf("%.*s", (int)strcspn(value, "'"), value)
-                                        : NULL;
+                                        : nullptr;
 }
 
 static bool create_parse_position(struct run *r, const char *text, struct gtid_set *gtids)
 {
-    return (text && !gtid_set_parse(gtids, text, strlen(text), NULL) &&
+    return (text && !gtid_set_parse(gtids, text, strlen(text), nullptr) &&
             !gtid_set_is_empty(gtids)) ||
            run_fail(r, ERROR_backup_position_unknown,
                     "the backup tool did not report a GTID position");
@@ -51,10 +51,10 @@ static void create_advance_to_binlog(struct creation *c, const char *log)
     sql_literal(&text, "", file);
     s->extra_time += SCAN_S;
     const char *answer = server_value(r, s, "SELECT BINLOG_GTID_POS(%s, %llu)", buf_cstr(&text),
-                                      strtoull(offset, NULL, 10));
+                                      strtoull(offset, nullptr, 10));
     s->extra_time -= SCAN_S;
-    (void)gtid_set_parse(logged, answer, strlen(answer), NULL);
-    for (size_t at = 0; gtid_set_next(logged, &at, &gtid, NULL);) {
+    (void)gtid_set_parse(logged, answer, strlen(answer), nullptr);
+    for (size_t at = 0; gtid_set_next(logged, &at, &gtid, nullptr);) {
         if (gtid.server != s->server_id &&
             (!gtid_set_newest(c->manifest.gtids, gtid.domain, &applied) ||
              applied.gno < gtid.gno)) {
@@ -101,17 +101,17 @@ bool create_with_tool(struct creation *c)
                           tmpdir,
                           "--log-copy-interval=50",
                           c->manifest.method == BACKUP_MARIADB ? "--databases-exclude=lost+found"
-                                                               : NULL,
-                          by_applier ? "--slave-info" : NULL,
-                          NULL};
-    const char *env[] = {r->password[0] ? buf_cstr(&password) : NULL, NULL};
+                                                               : nullptr,
+                          by_applier ? "--slave-info" : nullptr,
+                          nullptr};
+    const char *env[] = {r->password[0] ? buf_cstr(&password) : nullptr, nullptr};
     if (!create_upload(c,
                        (struct program_options){command ? argv : argv + 2, env, c->local.user,
                                                 .dir = scratch.path},
                        &log)) {
         return false;
     }
-    c->manifest.finished = (uint64_t)time(NULL);
+    c->manifest.finished = (uint64_t)time(nullptr);
     LOCAL_STR(position) = create_logged_value(
         buf_cstr(&log), by_applier ? "gtid_slave_pos '" : "GTID of the last change '");
     if (create_parse_position(r, position, c->manifest.gtids) && by_applier) {

@@ -33,7 +33,7 @@ static bool install_check_directory(struct run *r, const char *dir)
     if (r->options.dry_run && access(path, F_OK)) {
         return true;
     }
-    if (!file_make_directory(path, 0755, NULL)) {
+    if (!file_make_directory(path, 0755, nullptr)) {
         return run_fail(r, ERROR_file_error, "cannot create %s: %s", path, strerror(errno));
     }
     if (owner_find(path, &owner, &em)) {
@@ -78,11 +78,11 @@ static bool install_enrol(struct run *r, const char *dir, const struct token *to
 static bool install_try_archive(struct run *r, const struct archive_access *access)
 {
     struct backup_place place;
-    struct archive *archive = NULL;
-    struct backup_id *ids = NULL;
+    struct archive *archive = nullptr;
+    struct backup_id *ids = nullptr;
     struct errmsg em;
     size_t n;
-    if (backup_records_find_place(r, access, NULL, &place) &&
+    if (backup_records_find_place(r, access, nullptr, &place) &&
         (archive_open(&place.access, place.cluster, &archive, &em) ||
          backup_list(archive, &ids, &n, &em))) {
         run_fail(r, ERROR_archive_error, "this host cannot read the archive: %s", em.text);
@@ -108,7 +108,7 @@ static bool install_try_server(struct run *r, const struct backup_host *host)
                                                    .command = host->command},
                           &obstacles);
     r->options.unattended = false;
-    json_str(&r->json, "obstacles", obstacles.len ? buf_cstr(&obstacles) + 1 : NULL);
+    json_str(&r->json, "obstacles", obstacles.len ? buf_cstr(&obstacles) + 1 : nullptr);
     if (obstacles.len) {
         report_warn("a backup of this server would fail:%s", buf_cstr(&obstacles));
     }

@@ -110,7 +110,7 @@ bool private_server_check(struct run *r, const struct private_server_options *o,
     if (!private_server_check_settings(r, m) || !private_server_find_program(r, o, m, path)) {
         return false;
     }
-    const char *argv[] = {path, "--no-defaults", "--version", NULL}, *version = NULL;
+    const char *argv[] = {path, "--no-defaults", "--version", nullptr}, *version = nullptr;
     LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){.argv = argv, .owner = o->owner});
     program_wait(r, p);
     for (const char *line; !version && (line = program_read_line(p));) {
@@ -225,7 +225,7 @@ static bool private_connect(struct run *r, struct private_server *p)
                          .extra_time = NO_TIMEOUT_S,
                          .stops_at_signal = true,
                          .is_private = true};
-    (void)env_addr_parse(path, 0, &s->addr, NULL);
+    (void)env_addr_parse(path, 0, &s->addr, nullptr);
     struct conn_opts opts = {.addr = s->addr,
                              .user = p->user,
                              .password = p->password,
@@ -256,7 +256,7 @@ static bool private_launch(struct run *r, struct private_server *p, const char *
     LOCAL_STR(words) = mem_str(lines);
     const char **argv = mem_array(strlen(words) + 4, sizeof *argv);
     size_t n = 0;
-    const char *env[2] = {NULL};
+    const char *env[2] = {nullptr};
     argv[n++] = path;
     for (char *rest = words; rest;) {
         const char *line = strsep(&rest, "\n");
@@ -300,11 +300,11 @@ bool private_server_start(struct run *r, struct private_server *p,
      * binlog, MariaDB must be told to roll them back. Some versions then exit, and ask for a
      * restart. */
     struct attempt attempt = run_attempt(r);
-    private_launch(r, p, path, &confinement, buf_cstr(&lines), NULL);
+    private_launch(r, p, path, &confinement, buf_cstr(&lines), nullptr);
     for (int i = 0; i < 2 && !run_ok(r) && program_log_has(p->process, HEURISTIC); i++) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         private_launch(r, p, path, &confinement, buf_cstr(&lines),
-                       i ? NULL : HEURISTIC "=ROLLBACK");
+                       i ? nullptr : HEURISTIC "=ROLLBACK");
     }
     return run_ok(r);
 }
@@ -330,10 +330,10 @@ bool private_server_stop(struct run *r, struct private_server *p)
     server_ask(r, &p->server, "DROP USER IF EXISTS %s@localhost", p->user);
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, &p->server, "SHUTDOWN") && !p->server.conn) {
-        run_recover(r, attempt, NULL); /* the exit status tells */
+        run_recover(r, attempt, nullptr); /* the exit status tells */
     }
     conn_close(p->server.conn);
-    p->server.conn = NULL;
+    p->server.conn = nullptr;
     while (run_check_interrupt(r) && !program_poll(r, p->process, 100)) {
         progress_show(0, 0, "stopping the private server");
     }

@@ -49,6 +49,6 @@ bool private_server_stop(struct run *r, struct private_server *p);
 /* Kills the server if it still runs; its data must then be discarded. Leaves *p zeroed. */
 void private_server_free(struct private_server *p);
 #define LOCAL_PRIVATE_SERVER(name) \
-    __attribute__((cleanup(private_server_free))) struct private_server name = {.process = NULL}
+    __attribute__((cleanup(private_server_free))) struct private_server name = {.process = nullptr}
 
 #endif

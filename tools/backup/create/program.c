@@ -81,7 +81,7 @@ bool program_need(struct run *r, const char *names, char path[PATH_MAX])
 bool program_choose_owner(struct run *r, const char *user, const char *dir, struct owner *owner)
 {
     *owner = (struct owner){geteuid(), getegid()};
-    if (!user && (owner->uid || (dir && !owner_find(dir, owner, NULL) && owner->uid))) {
+    if (!user && (owner->uid || (dir && !owner_find(dir, owner, nullptr) && owner->uid))) {
         return run_ok(r);
     }
     const struct passwd *found = getpwnam(user ? user : "mysql");
@@ -168,7 +168,7 @@ static void program_set_environment(const char *const *extra)
     sigemptyset(&none);
     (void)setsid();
     (void)signal(SIGPIPE, SIG_DFL);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
     (void)dup2(o->in ? o->in : open("/dev/null", O_RDONLY), STDIN_FILENO);
     (void)dup2(o->out ? o->out : log, STDOUT_FILENO);
     (void)dup2(log, STDERR_FILENO);
@@ -195,7 +195,7 @@ static void program_set_environment(const char *const *extra)
     sigset_t all;
     char byte;
     sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, NULL);
+    (void)sigprocmask(SIG_BLOCK, &all, nullptr);
     (void)setsid();
     (void)dup2(lifeline, STDIN_FILENO);
     closefrom(STDOUT_FILENO);
@@ -278,7 +278,7 @@ static void kill_and_reap(pid_t pid)
     if (pid > 0) {
         (void)kill(pid, SIGKILL);
         (void)kill(-pid, SIGKILL);
-        while (waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
 }
@@ -291,7 +291,7 @@ void program_free(struct program **p)
         close((*p)->lifeline);
         close((*p)->log);
         mem_free(*p);
-        *p = NULL;
+        *p = nullptr;
     }
 }
 
@@ -300,9 +300,9 @@ void program_free(struct program **p)
 const char *program_read_line(struct program *p)
 {
     ssize_t n = p ? pread(p->log, p->line, sizeof p->line - 1, p->read_at) : 0;
-    const char *end = n > 0 ? memchr(p->line, '\n', (size_t)n) : NULL;
+    const char *end = n > 0 ? memchr(p->line, '\n', (size_t)n) : nullptr;
     if (n <= 0 || (!end && !p->has_ended && n < LOG_LINE_MAX - 1)) {
-        return NULL;
+        return nullptr;
     }
     n = end ? end - p->line : n;
     p->line[n] = 0;

@@ -64,7 +64,7 @@ static bool restorable_is_folder_without_files(const char *path)
 static void restorable_check_hidden_folders(struct creation *c)
 {
     AS_OWNER(c->local.user);
-    DIR *dir = c->manifest.method == BACKUP_MARIADB ? opendir(c->local.dir) : NULL;
+    DIR *dir = c->manifest.method == BACKUP_MARIADB ? opendir(c->local.dir) : nullptr;
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         LOCAL_STR(path) = server_config_path(c->local.dir, entry->d_name, "");
         if (entry->d_name[0] == '.' && strcmp(entry->d_name, "..") != 0 &&

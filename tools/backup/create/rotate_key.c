@@ -42,7 +42,7 @@ static const struct cipher *rotate_key_load(struct run *r, const struct backup_p
         run_fail(r, ERROR_key_mismatch, "key mismatch: %s has no key of this archive",
                  place->access.key_file);
     }
-    return run_ok(r) ? keyring_find(keys, place->key_id) : NULL;
+    return run_ok(r) ? keyring_find(keys, place->key_id) : nullptr;
 }
 
 static bool rotate_key_generate(struct run *r, struct keyring *keys)
@@ -64,7 +64,7 @@ static bool rotate_key_resume(struct run *r, const char *path, const char *curre
 {
     struct errmsg em;
     bool is_list = !keyring_load(path, saved, &em) && saved->n > 1;
-    const struct cipher *current = is_list ? keyring_find(saved, current_id) : NULL;
+    const struct cipher *current = is_list ? keyring_find(saved, current_id) : nullptr;
     return (current && current >= &saved->all[saved->n - 2]) ||
            run_fail(r, ERROR_already_exists,
                     "%s exists, and is not from the last rotation; name a new file", path);
@@ -102,7 +102,7 @@ static const char *rotate_key_find_late_member(struct run *r)
             return row_text(&in, UPLOADER_Node);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void rotate_key_await_members(struct run *r)
@@ -141,9 +141,9 @@ bool rotate_key_check_wish(struct run *r, const char *new_key_file)
                 run_fail_usage(r, "the archive is encrypted, so name a file for its new key"));
     }
     const struct cipher *current =
-        backup_records_read_place(r, &(struct archive_access){.key_file = NULL}, &place)
+        backup_records_read_place(r, &(struct archive_access){.key_file = nullptr}, &place)
             ? rotate_key_load(r, &place, &keys)
-            : NULL;
+            : nullptr;
     if (current && !access(new_key_file, F_OK) &&
         rotate_key_resume(r, new_key_file, current->id, &saved) &&
         !strcmp(saved.all[saved.n - 1].id, current->id)) {
@@ -175,7 +175,7 @@ bool rotate_archive_key(struct run *r, const char *key_file, const char *new_key
         (resumes || rotate_key_save(r, new_key_file, &saved))) {
         rotate_key_store(r, current, next, false);
     }
-    json_str(&r->json, "key_id", r->options.dry_run || !run_ok(r) ? NULL : next->id);
+    json_str(&r->json, "key_id", r->options.dry_run || !run_ok(r) ? nullptr : next->id);
     json_str(&r->json, "key_file", new_key_file);
     if (r->options.dry_run || !run_ok(r)) {
         return run_ok(r);

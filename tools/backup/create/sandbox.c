@@ -41,12 +41,12 @@ static bool sandbox_user_can_access(const char *path, int mode)
 /* The program may also need libraries, or be a script that starts another one. */
 static bool sandbox_user_can_run(struct run *r, const char *program)
 {
-    const char *argv[] = {program, "--no-defaults", "--version", NULL};
+    const char *argv[] = {program, "--no-defaults", "--version", nullptr};
     struct attempt attempt = run_attempt(r);
     LOCAL_PROGRAM(p) = program_start(r,
                                      &(struct program_options){argv, .owner = owner_of_sandbox()});
     program_wait(r, p);
-    return !run_recover(r, attempt, NULL);
+    return !run_recover(r, attempt, nullptr);
 }
 
 /* MySQL loads the keyring component that a file beside its program names. */
@@ -63,14 +63,14 @@ static bool sandbox_mount(struct run *r, struct sandbox *s)
 {
     struct stat lent, found;
     if (!scratch_make(r, &s->mount_point, "/tmp", (struct owner){0, 0}) || unshare(CLONE_NEWNS) ||
-        mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL)) {
+        mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr)) {
         return false;
     }
     int fd = open(s->data->path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", fd);
     bool is_mounted = !fstat(s->data->lock, &lent) && !fstat(fd, &found) &&
                       found.st_dev == lent.st_dev && found.st_ino == lent.st_ino &&
-                      !mount(path, s->mount_point.path, NULL, MS_BIND, NULL);
+                      !mount(path, s->mount_point.path, nullptr, MS_BIND, nullptr);
     close(fd);
     s->dir = is_mounted ? s->mount_point.path : s->dir;
     return is_mounted;
@@ -83,7 +83,7 @@ static const char *sandbox_lend(struct run *r, struct sandbox *s,
 {
     if (owner_of_sandbox().uid == geteuid()) {
         /* program_warn_if_unconfined tells root of a container without other users. */
-        return geteuid() ? "only root can use another user" : NULL;
+        return geteuid() ? "only root can use another user" : nullptr;
     }
     if ((o->config && o->config->has_keys) || sandbox_has_keyring_component(programs->server)) {
         return MSG_KEYS;
@@ -104,7 +104,7 @@ static const char *sandbox_lend(struct run *r, struct sandbox *s,
         return "other users cannot reach the directory, and this process cannot mount it elsewhere";
     }
     s->user = owner_of_sandbox();
-    return NULL;
+    return nullptr;
 }
 
 bool sandbox_open(struct run *r, struct sandbox *s, const struct scratch *data,
@@ -128,6 +128,6 @@ bool sandbox_close(struct sandbox *s)
     }
     scratch_remove(&s->mount_point);
     bool is_closed = !s->data || s->user.uid == s->data->owner.uid || scratch_reclaim(s->data);
-    *s = (struct sandbox){.data = NULL};
+    *s = (struct sandbox){.data = nullptr};
     return is_closed;
 }

@@ -54,7 +54,7 @@ static int reclaim_entry(int parent, const char *name, uid_t borrower, struct ow
         failure = errno;
     }
     if (!failure && S_ISDIR(st.st_mode) && (st.st_uid == borrower || st.st_uid == owner.uid)) {
-        DIR *dir = depth < DEPTH_MAX ? opendir(path) : NULL;
+        DIR *dir = depth < DEPTH_MAX ? opendir(path) : nullptr;
         failure = dir ? 0 : depth < DEPTH_MAX ? errno : ELOOP;
         for (const struct dirent *entry; dir && (entry = readdir(dir));) {
             if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
@@ -94,7 +94,7 @@ bool scratch_reclaim(const struct scratch *s)
 static void remove_contents(int parent, const char *name, unsigned depth)
 {
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         const char *inner = entry->d_name;
         if (strcmp(inner, ".") != 0 && strcmp(inner, "..") != 0 && unlinkat(fd, inner, 0) &&
@@ -206,7 +206,7 @@ static void scratch_sweep(const char *parent, struct owner owner, struct owner k
     sigset_t all;
     char byte;
     sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, NULL);
+    (void)sigprocmask(SIG_BLOCK, &all, nullptr);
     (void)setsid();
     (void)dup2(pipe_end, STDIN_FILENO);
     closefrom(STDOUT_FILENO);
@@ -223,7 +223,7 @@ void scratch_remove(struct scratch *s)
 {
     if (s->remover) {
         close(s->in_use);
-        while (waitpid(s->remover, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid(s->remover, nullptr, 0) < 0 && errno == EINTR) {
         }
         close(s->lock);
         s->remover = 0;
@@ -326,7 +326,7 @@ bool scratch_write(struct run *r, const struct scratch *s, const char *name,
     AS_OWNER(s->owner);
     int fd = content->err ? -1
                           : openat(s->lock, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+    FILE *file = fd < 0 ? nullptr : fdopen(fd, "w");
     bool written = file && (!content->len || fwrite(content->data, content->len, 1, file));
     if ((file && fclose(file)) || !written) {
         run_fail(r, ERROR_file_error, "cannot write %s: %s", path, strerror(errno));

@@ -153,7 +153,7 @@ static void *transfer_upload_parts(void *arg)
         job->report->stored += stored;
     }
     mem_free(bytes);
-    return NULL;
+    return nullptr;
 }
 
 static void *transfer_download_parts(void *arg)
@@ -173,7 +173,7 @@ static void *transfer_download_parts(void *arg)
         transfer_hash_part(job, part, (struct span){bytes.data, bytes.len});
         transfer_take_turn(job, part, bytes.data, bytes.len);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Opens the archive, and drops the privileges. A downloader cannot write to a directory. */
@@ -182,7 +182,7 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
 {
     struct owner writer;
     if (job->size || strncmp(access->url, "file:", 5) != 0) {
-        return downloader_become(access, job->cluster, NULL, parent, archive, em);
+        return downloader_become(access, job->cluster, nullptr, parent, archive, em);
     }
     int rv = archive_open(access, job->cluster, archive, em);
     rv = rv ? rv : backup_find_writer(*archive, &writer, em);
@@ -203,13 +203,13 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
                      : cores > THREADS_MAX ? THREADS_MAX
                                            : (unsigned)cores;
     sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, NULL); /* the parent decides what a signal means */
+    sigprocmask(SIG_BLOCK, &all, nullptr); /* the parent decides what a signal means */
     end_with_parent(parent, SIGKILL);
     job->fd = job->fd < 0 ? -1 : dup2(job->fd, STDIN_FILENO);
     closefrom(STDERR_FILENO + 1); /* they would keep a pipe open, or a session with its locks */
     (void)fcntl(job->fd, F_SETPIPE_SZ, PIPE_BYTES);
-    pthread_mutex_init(&job->mutex, NULL);
-    pthread_cond_init(&job->turn_changed, NULL);
+    pthread_mutex_init(&job->mutex, nullptr);
+    pthread_cond_init(&job->turn_changed, nullptr);
     if (transfer_open(job, &access, parent, &archive, &em)) {
         transfer_die(job, &em, false);
     }
@@ -220,7 +220,7 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
         }
     }
     for (struct transfer_thread *t = threads; t < threads + job->n_threads; t++) {
-        int error = pthread_create(&t->thread, NULL,
+        int error = pthread_create(&t->thread, nullptr,
                                    job->size ? transfer_download_parts : transfer_upload_parts, t);
         if (error) {
             err_errno(&em, error, "cannot start a thread");
@@ -228,7 +228,7 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
         }
     }
     for (unsigned i = 0; i < job->n_threads; i++) {
-        pthread_join(threads[i].thread, NULL);
+        pthread_join(threads[i].thread, nullptr);
     }
     _exit(0);
 }
@@ -238,8 +238,8 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
 static struct transfer *transfer_start(struct run *r, struct transfer_job job)
 {
     pid_t parent = getpid();
-    job.report = mmap(NULL, sizeof *job.report, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
-                      -1, 0);
+    job.report = mmap(nullptr, sizeof *job.report, PROT_READ | PROT_WRITE,
+                      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(job.report != MAP_FAILED);
     struct transfer *t = MEM_NEW(struct transfer, .pid = run_ok(r) ? fork() : -1,
                                  .report = job.report);
@@ -318,10 +318,10 @@ void transfer_free(struct transfer **t)
     }
     if ((*t)->pid > 0) {
         kill((*t)->pid, SIGKILL);
-        while (waitpid((*t)->pid, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid((*t)->pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
     munmap((*t)->report, sizeof *(*t)->report);
     mem_free(*t);
-    *t = NULL;
+    *t = nullptr;
 }

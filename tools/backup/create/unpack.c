@@ -46,7 +46,7 @@ static void unpack_tick(struct run *r, void *arg)
     }
     struct attempt attempt = run_attempt(&l->cluster);
     if (l->id[0] && !backup_records_renew(&l->cluster, l->id)) {
-        run_recover(&l->cluster, attempt, NULL);
+        run_recover(&l->cluster, attempt, nullptr);
     }
     if (u->private.process && !statvfs(u->private.dir, &fs) &&
         (uint64_t)fs.f_bavail * fs.f_frsize < SPACE_MIN) {
@@ -62,7 +62,7 @@ static bool unpack_take_lease(struct run *r, struct unpack_lease *l, const char 
         snprintf(l->id, sizeof l->id, "%s", id);
     } else {
         r->failure = l->cluster.failure;
-        run_recover(&l->cluster, attempt, NULL);
+        run_recover(&l->cluster, attempt, nullptr);
     }
     return run_ok(r);
 }
@@ -74,7 +74,7 @@ static bool unpack_check_manifest(struct run *r, struct unpacked *u, bool is_nam
     if (!backup_records_check_manifest(cluster, &u->manifest, is_named)) {
         r->failure = cluster->failure;
         u->is_damaged = u->has_bad_object = r->failure.name == ERROR_backup_damaged;
-        run_recover(cluster, attempt, NULL);
+        run_recover(cluster, attempt, nullptr);
     }
     return run_ok(r);
 }
@@ -108,10 +108,10 @@ void unpack_free(struct unpacked *u)
 {
     unpack_discard(u);
     if (u->lease) {
-        u->lease->user->tick = NULL;
-        run_end(&u->lease->cluster, NULL);
+        u->lease->user->tick = nullptr;
+        run_end(&u->lease->cluster, nullptr);
         mem_free(u->lease);
-        u->lease = NULL;
+        u->lease = nullptr;
     }
 }
 
@@ -127,7 +127,7 @@ static struct gtid_set *unpack_find_ahead(const struct run *r, const struct unpa
     struct gtid_set *ahead = gtid_set_new(dialect->flavour);
     struct gtid gtid, newest;
     if (dialect->has_gtid_domains) {
-        for (size_t at = 0; gtid_set_next(data, &at, &gtid, NULL);) {
+        for (size_t at = 0; gtid_set_next(data, &at, &gtid, nullptr);) {
             if (!gtid_set_newest(stated, gtid.domain, &newest) || newest.gno < gtid.gno) {
                 (void)gtid_set_add(ahead, &gtid);
             }
@@ -234,7 +234,7 @@ static bool unpack_one(struct run *r, const struct unpack_options *o, struct unp
     if (u->private.server.dialect.has_atomic_ddl) {
         AS_OWNER(u->sandbox.user);
         struct attempt attempt = run_attempt(r);
-        schema_directories_repair(r, u->sandbox.dir, &u->private.server, NULL);
+        schema_directories_repair(r, u->sandbox.dir, &u->private.server, nullptr);
         run_recover(r, attempt, "cannot check the schema directories");
     }
     return run_ok(r) && unpack_check_position(r, o, u, noted) &&
@@ -323,8 +323,8 @@ static void unpack_sort(struct run *r, const struct unpack_options *o, struct ba
 
 bool unpack_backup(struct run *r, const struct unpack_options *o, struct unpacked *u)
 {
-    struct archive *archive = NULL;
-    struct backup_id *ids = NULL;
+    struct archive *archive = nullptr;
+    struct backup_id *ids = nullptr;
     struct errmsg em;
     LOCAL_BUF(reasons, RUN_TEXT_MAX);
     if (!run_ok(r)) {
@@ -359,7 +359,7 @@ bool unpack_backup(struct run *r, const struct unpack_options *o, struct unpacke
             buf_printf(&reasons, "\n  %s: %.1500s", id, r->failure.text);
         }
         failure_add_causes(&r->failure, &causes);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         unpack_discard(u);
         if (!r->options.dry_run) {
             scratch_empty_directory(o->data->path, o->server.owner);

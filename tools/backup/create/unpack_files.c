@@ -27,20 +27,21 @@ static const struct {
     const char *extractor, *preparer;
 } METHODS[BACKUP_METHODS] = {
     [BACKUP_MARIADB] = {"mbstream", "mariadb-backup mariabackup"},
-    [BACKUP_CLONE] = {"tar", NULL},
+    [BACKUP_CLONE] = {"tar", nullptr},
     [BACKUP_XTRABACKUP] = {"xbstream", "xtrabackup"},
 };
 
 /* Files that configure a server or a backup tool. */
-static const char *const OPTION_FILES[] = {"*.cnf*", "*.ini", "*.my", NULL};
+static const char *const OPTION_FILES[] = {"*.cnf*", "*.ini", "*.my", nullptr};
 
 /* At the top of a data directory, these are the only names with a dot that hold data. */
 static const char *const DATA_FILES[] = {"*.ibd",      "*.ibu",         "#ib_*.dblwr",
-                                         "aria_log.*", "debian-*.flag", NULL};
+                                         "aria_log.*", "debian-*.flag", nullptr};
 
 /* Files that belong to the copied server, or that would soon state a wrong position. */
 static const char *const INHERITED[] = {
-    ".*", "*.index", "*.info", "*.pem", "xtrabackup_*", "mariadb_backup_*", (GATE_NAME "*"), NULL};
+    ".*",           "*.index",          "*.info",        "*.pem",
+    "xtrabackup_*", "mariadb_backup_*", (GATE_NAME "*"), nullptr};
 
 bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct owner owner,
                         struct unpack_programs *found)
@@ -53,7 +54,7 @@ bool unpack_check_tools(struct run *r, const struct backup_manifest *m, struct o
         !program_need(r, names, found->preparer) || m->method != BACKUP_MARIADB) {
         return run_ok(r);
     }
-    const char *argv[] = {found->preparer, "--no-defaults", "--version", NULL};
+    const char *argv[] = {found->preparer, "--no-defaults", "--version", nullptr};
     LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = owner});
     program_wait(r, p);
     for (const char *line; (line = program_read_line(p));) {
@@ -103,7 +104,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, struct
 {
     const struct backup_manifest *m = &u->manifest;
     char path[PATH_MAX];
-    const char *stream[] = {path, "-x", NULL};
+    const char *stream[] = {path, "-x", nullptr};
     const char *tar[] = {path,
                          "-x",
                          "-f",
@@ -114,7 +115,7 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, struct
                          "--no-same-owner",
                          "--no-same-permissions",
                          "--no-overwrite-dir",
-                         NULL};
+                         nullptr};
     struct confinement confinement = {.makes_links = true}; /* find_link reports them as damage */
     int ends[2];
     if (!program_need(r, METHODS[m->method].extractor, path) || pipe2(ends, O_CLOEXEC)) {
@@ -160,7 +161,7 @@ static void unpack_read_noted_position(const char *dir, struct owner owner, stru
         FILE *file = fopen(path, "re");
         char text[8192];
         if (file && fscanf(file, "%*[^\t]\t%*s %8191s", text) == 1) {
-            (void)gtid_set_parse(noted, text, strlen(text), NULL);
+            (void)gtid_set_parse(noted, text, strlen(text), nullptr);
         }
         if (file) {
             fclose(file);
@@ -221,7 +222,7 @@ static bool unpack_prepare(struct run *r, const struct unpack_options *o, struct
                               ? mem_printf("--defaults-file=%s", o->server.config->last_file)
                               : mem_printf("--defaults-file=%s/" OPTION_FILE, dir);
     LOCAL_STR(target) = mem_printf("--target-dir=%s", dir);
-    const char *argv[] = {path, defaults, "--prepare", target, NULL};
+    const char *argv[] = {path, defaults, "--prepare", target, nullptr};
     struct confinement confinement = private_server_confinement(&o->server, keyring);
     LOCAL_PROGRAM(p) = program_start(r, &(struct program_options){argv, .owner = u->sandbox.user,
                                                                   .dir = dir,
@@ -252,10 +253,10 @@ static bool is_system_tablespace(const struct backup_manifest *m, const char *na
 {
     static const char setting[] = "innodb_data_file_path=";
     const char *at = strstr(m->settings, setting);
-    at = at && strstr(at + 1, setting) ? NULL : at; /* the server would use only one of them */
+    at = at && strstr(at + 1, setting) ? nullptr : at; /* the server would use only one of them */
     LOCAL_STR(files) = at ? mem_printf(";%.*s", (int)strcspn(at + strlen(setting), "\n"),
                                        at + strlen(setting))
-                          : NULL;
+                          : nullptr;
     LOCAL_STR(item) = mem_printf(";%s:", name);
     return files && strstr(files, item);
 }
@@ -277,7 +278,7 @@ static bool unpack_remove_all_but_data(struct run *r, const char *dir, struct ow
                                        const struct backup_manifest *m, bool is_prepared)
 {
     AS_OWNER(owner);
-    DIR *top = unpack_walk(dir, owner, remove_option_file) ? NULL : opendir(dir);
+    DIR *top = unpack_walk(dir, owner, remove_option_file) ? nullptr : opendir(dir);
     bool is_clean = top;
     for (const struct dirent *entry; is_clean && (errno = 0, entry = readdir(top));) {
         LOCAL_STR(path) = mem_printf("%s/%s", dir, entry->d_name);

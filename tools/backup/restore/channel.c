@@ -61,7 +61,7 @@ enum {
 static uint64_t file_number(const char *name)
 {
     const char *dot = strrchr(name, '.');
-    return dot ? strtoull(dot + 1, NULL, 10) : 0;
+    return dot ? strtoull(dot + 1, nullptr, 10) : 0;
 }
 
 /* Leaves `files` empty if the server has no binlog. */
@@ -77,7 +77,7 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
 {
     enum { CHECKSUM_BYTES = 4, ENCRYPTION_HEAD = 512 };
     LOCAL_BUF(name, RUN_TEXT_MAX);
-    uint64_t end = strtoull(run_cell_in(r, files, row, "File_size"), NULL, 10);
+    uint64_t end = strtoull(run_cell_in(r, files, row, "File_size"), nullptr, 10);
     end -= value_is_yes(rows_cell_or(files, row, "Encrypted", "")) ? ENCRYPTION_HEAD : 0;
     sql_literal(&name, "", run_cell_in(r, files, row, "Log_name"));
     for (size_t n = size + CHECKSUM_BYTES; n >= size && run_ok(r); n -= CHECKSUM_BYTES) {
@@ -88,7 +88,7 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
             return true;
         }
         if (r->failure.number) {
-            run_recover(r, attempt, NULL); /* no event begins there */
+            run_recover(r, attempt, nullptr); /* no event begins there */
         }
     }
     return false;
@@ -131,7 +131,7 @@ static const char *note_of(const char *user)
 static void warn_of_temporary_tables(struct run *r, struct server *s)
 {
     if (server_ask(r, s, "SHOW GLOBAL STATUS LIKE '%%\\_open\\_temp\\_tables'") &&
-        strtoull(run_cell(r, 0, "Value"), NULL, 10) > 0) {
+        strtoull(run_cell(r, 0, "Value"), nullptr, 10) > 0) {
         report_warn(MSG_TEMPORARY_TABLES_LOST, s->name);
     }
 }
@@ -191,7 +191,7 @@ bool channel_close_leftover(struct restore *x)
     }
     char *rest;
     uint64_t started = strtoull(note_of(user) + 1, &rest, 10);
-    uint64_t file = rest[0] == '_' ? strtoull(rest + 1, NULL, 10) : 0;
+    uint64_t file = rest[0] == '_' ? strtoull(rest + 1, nullptr, 10) : 0;
     bool may_accept = s->dialect.gtids_can_outlive_rows; /* see also fast_log_flush */
     if (!(may_accept && x->options->accept_crash) && has_crashed_since(r, s, started, file)) {
         return run_fail(

@@ -68,7 +68,7 @@ static void take_older_file(struct restore *x)
 {
     struct from_archive *f = x->from;
     const struct archive_name *name = &f->names[--f->n_names];
-    struct archive_file file = {.before = NULL};
+    struct archive_file file = {.before = nullptr};
     struct errmsg em;
     int rv = archive_describe(f->archive, name, &file, &em);
     if (rv == E_NOTFOUND || rv == E_CORRUPT) {
@@ -80,7 +80,7 @@ static void take_older_file(struct restore *x)
         run_fail(x->r, ERROR_archive_error, "%s", em.text);
         return;
     }
-    const struct archive_name *previous = f->n ? &f->files[f->n - 1].previous : NULL;
+    const struct archive_name *previous = f->n ? &f->files[f->n - 1].previous : nullptr;
     if (previous && !archive_same_name(previous, name) &&
         !continues_by_gtids(&file, &f->files[f->n - 1])) {
         note_gap(x, previous->era ? "" : "the binlog after ", previous->era ? previous : name);
@@ -153,7 +153,7 @@ bool from_archive_open(struct restore *x)
 {
     struct run *r = x->r;
     struct from_archive *f = x->from = mem_new(sizeof *f);
-    struct archive_piece *pieces = NULL;
+    struct archive_piece *pieces = nullptr;
     size_t n_pieces = 0;
     struct errmsg em;
     program_warn_if_unconfined();
@@ -166,7 +166,7 @@ bool from_archive_open(struct restore *x)
     while (run_ok(r) && !f->n && f->n_names) {
         take_older_file(x);
     }
-    const struct archive_file *newest = f->n ? f->files : NULL;
+    const struct archive_file *newest = f->n ? f->files : nullptr;
     for (size_t i = 0; newest && i < n_pieces; i++) { /* a piece after a missing one */
         if (archive_same_name(&pieces[i].name, &newest->name) && pieces[i].to > newest->size) {
             snprintf(x->gap, sizeof x->gap, "a part of %" PRIu64 "/%s", newest->name.era,
@@ -217,7 +217,7 @@ static bool find_needed_files(struct restore *x)
     LOCAL_GTIDS(backup) = gtid_set_copy(x->backup);
     (void)gtid_set_keep_related(backup, x->r->held);
     while (run_check_interrupt(x->r) && f->n_names) {
-        const struct archive_file *oldest = f->n ? &f->files[f->n - 1] : NULL;
+        const struct archive_file *oldest = f->n ? &f->files[f->n - 1] : nullptr;
         if (oldest && iterator_has_all_before(backup, oldest->before) &&
             (!oldest->before || !gtid_set_subset(backup, oldest->before) ||
              !archive_same_name(&oldest->previous, &f->names[f->n_names - 1]))) {
@@ -256,7 +256,7 @@ static FILE *create_binlog_file(const struct scratch *dir, const struct archive_
     LOCAL_STR(era_dir) = dirs_era(binlog_dir, name->era);
     LOCAL_STR(path) = dirs_file(binlog_dir, name->era, name->file);
     AS_OWNER(dir->owner);
-    return mkdir(binlog_dir, 0700) || mkdir(era_dir, 0700) ? NULL : fopen(path, "wxe");
+    return mkdir(binlog_dir, 0700) || mkdir(era_dir, 0700) ? nullptr : fopen(path, "wxe");
 }
 
 static int download_newest(struct from_archive *f, struct errmsg *em)
@@ -278,7 +278,7 @@ static int list_files(const struct from_archive *f, struct filelist **out, struc
 {
     struct filelist *list = filelist_new();
     for (size_t i = f->n; i-- > 0;) {
-        const struct archive_file *file = &f->files[i], *older = i + 1 < f->n ? file + 1 : NULL;
+        const struct archive_file *file = &f->files[i], *older = i + 1 < f->n ? file + 1 : nullptr;
         struct filelist *longer = filelist_add(list, older ? older->size : 0,
                                                older ? older->sum : 0, file->name.era,
                                                file->name.file, file->before);
@@ -317,7 +317,7 @@ bool from_archive_serve(struct restore *x)
     struct from_archive *f = x->from;
     struct errmsg em;
     f->node.dir.is_entered_by_root = true;
-    if (find_needed_files(x) && scratch_make(x->r, &f->node.dir, NULL, owner_of_downloaders()) &&
+    if (find_needed_files(x) && scratch_make(x->r, &f->node.dir, nullptr, owner_of_downloaders()) &&
         (download_newest(f, &em) || write_seed(x, &em))) {
         run_fail(x->r, ERROR_archive_error, "%s", em.text);
     }
@@ -337,6 +337,6 @@ void from_archive_close(struct restore *x)
         mem_free(f->names);
         archive_close(f->archive);
         mem_free(f);
-        x->from = NULL;
+        x->from = nullptr;
     }
 }

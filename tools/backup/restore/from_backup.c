@@ -58,12 +58,12 @@ static bool from_backup_await_archive(struct backup_restore *b)
     struct gtid named;
     if (!point_await_second(r, o->until) || !run_read_settings(r) ||
         !run_read_status_and_gtids(r) ||
-        (o->until && strtoull(run_status(r, STATUS_archive_last), NULL, 10) > o->until)) {
+        (o->until && strtoull(run_status(r, STATUS_archive_last), nullptr, 10) > o->until)) {
         return run_ok(r);
     }
     LOCAL_GTIDS(needed) = gtid_set_copy(r->held);
     if (named_gtid(o)) {
-        if (gtid_parse(&named, gtid_set_flavour(needed), named_gtid(o), NULL) ||
+        if (gtid_parse(&named, gtid_set_flavour(needed), named_gtid(o), nullptr) ||
             !gtid_set_contains(needed, &named)) {
             return true; /* point_find has the error */
         }
@@ -72,9 +72,10 @@ static bool from_backup_await_archive(struct backup_restore *b)
     }
     bool is_protected = run_status_is_yes(r, STATUS_protected);
     struct archive_wait w = {
-        .waiting = run_begin_wait(r, UPLOAD_S + strtod(run_setting(r, "archive_interval"), NULL))};
+        .waiting = run_begin_wait(r,
+                                  UPLOAD_S + strtod(run_setting(r, "archive_interval"), nullptr))};
     for (struct attempt attempt = run_attempt(r); !backup_records_is_archived(r, needed);) {
-        if (named_gtid(o) && run_recover(r, attempt, NULL)) {
+        if (named_gtid(o) && run_recover(r, attempt, nullptr)) {
             return true; /* only a gap between the backup and the point matters */
         }
         if (!backup_records_wait(r, &w, "the recovery target")) {
@@ -104,7 +105,8 @@ static void from_backup_forget(struct backup_restore *b)
 static bool from_backup_is_past(const struct restore_options *o, const struct gtid_set *has)
 {
     struct gtid first_unwanted;
-    if (!named_gtid(o) || gtid_parse(&first_unwanted, gtid_set_flavour(has), named_gtid(o), NULL)) {
+    if (!named_gtid(o) ||
+        gtid_parse(&first_unwanted, gtid_set_flavour(has), named_gtid(o), nullptr)) {
         return false;
     }
     first_unwanted.gno += !!o->until_gtid;
@@ -203,7 +205,7 @@ static bool from_backup_run(struct backup_restore *b, const struct scratch *data
         .access = &o->from,
         .cluster = o->cluster,
         .has_cluster = b->has_cluster,
-        .server = {data->owner, o->server_program, o->server_config ? &b->config : NULL},
+        .server = {data->owner, o->server_program, o->server_config ? &b->config : nullptr},
         .data = data,
         .id = o->backup,
         .before = o->until,
@@ -234,7 +236,7 @@ static bool from_backup_run(struct backup_restore *b, const struct scratch *data
     if (!r->options.dry_run) {
         x->server = &b->unpacked.private.server;
         LOCAL_GTIDS(logged) = gtid_set_copy(x->server->has);
-        x->replayed = x->point.lacking && o->tables ? related_choose(x) : NULL;
+        x->replayed = x->point.lacking && o->tables ? related_choose(x) : nullptr;
         if (x->point.lacking && channel_run(x)) {
             channel_close_private(x);
         }

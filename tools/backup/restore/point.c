@@ -116,7 +116,7 @@ static bool walk_open(struct walk *w)
         snprintf(x->gap, sizeof x->gap, "%s", lost);
     }
     x->point.gtids = gtid_set_new(x->server->dialect.flavour);
-    if (gtid_set_parse(x->point.gtids, before, strlen(before), NULL)) {
+    if (gtid_set_parse(x->point.gtids, before, strlen(before), nullptr)) {
         return run_fail_version(r, column_name(RESTORE_Gtids_before));
     }
     w->decoder = log_decoder_open(r, &(struct log_start){.place = &place}, false);
@@ -250,7 +250,7 @@ bool point_are_all_empty(struct run *r, const char *gtids)
     struct attempt attempt = run_attempt(r);
     struct txn_names *names = txn_names_read(r, &word, 1);
     struct log_decoder *decoder =
-        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : NULL;
+        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : nullptr;
     struct log_item item;
     bool is_named = false, are_empty = false;
     while (decoder && !are_empty && log_decoder_next(decoder, &item)) {
@@ -266,7 +266,7 @@ bool point_are_all_empty(struct run *r, const char *gtids)
     }
     log_decoder_close(decoder);
     txn_names_free(names);
-    return !run_recover(r, attempt, NULL) && are_empty;
+    return !run_recover(r, attempt, nullptr) && are_empty;
 }
 
 static bool point_check_backup(struct restore *x)
@@ -324,7 +324,7 @@ static void point_check_not_stale(struct walk *w)
     } else if (!x->point.lacking && log_decoder_next(w->decoder, &item)) {
         walk_note_successor(w, item.txn);
     }
-    run_recover(x->r, attempt, NULL); /* a gap may follow the point */
+    run_recover(x->r, attempt, nullptr); /* a gap may follow the point */
     if (w->follows_change) {
         gtid_set_print(x->backup, &text);
         consent_fact(x->r, FACT_EXACT_POSITION, "Was the backup really made at this position?",
@@ -343,7 +343,7 @@ static void point_check_times_rise(struct walk *w)
         seen += item.kind == LOG_BEGIN;
         earlier += item.kind == LOG_BEGIN && item.txn->time <= w->x->options->until;
     }
-    run_recover(r, attempt, NULL); /* the restore needs nothing after the point */
+    run_recover(r, attempt, nullptr); /* the restore needs nothing after the point */
     log_txn_name(&w->x->point.next, name);
     log_time_text(w->x->point.next.time, time);
     if (earlier > 1 && earlier > seen / 2) {
@@ -386,10 +386,10 @@ static void point_check_time(struct walk *w)
 
 bool point_await_second(struct run *r, uint32_t until)
 {
-    if (until > time(NULL)) {
+    if (until > time(nullptr)) {
         run_fail_usage(r, "--until is in the future. Times are in UTC, unless an offset follows");
     }
-    while (until == time(NULL)) {
+    while (until == time(nullptr)) {
         clock_nap();
     }
     return run_ok(r);
@@ -442,7 +442,7 @@ static void point_put_txn(struct json *j, const char *key, const struct log_txn 
 {
     char name[LOG_NAME_SIZE], time[LOG_TIME_SIZE + 1];
     if (!txn) {
-        json_str(j, key, NULL);
+        json_str(j, key, nullptr);
         return;
     }
     log_txn_name(txn, name);
@@ -464,7 +464,7 @@ static void point_print_around(struct restore *x)
                    : p->has_last ? &p->last.place
                                  : &p->next.place,
                    p->n_shown + RESTORE_SHOWN, &lines);
-    run_recover(x->r, attempt, NULL); /* a gap may follow the point */
+    run_recover(x->r, attempt, nullptr); /* a gap may follow the point */
     const char *all = buf_cstr(&lines), *after = all;
     for (size_t i = 0; i <= p->n_shown && strchr(after, '\n'); i++) { /* the titles come first */
         after = strchr(after, '\n') + 1;
@@ -488,7 +488,7 @@ void point_show(struct restore *x)
     }
     json_str(&r->json, "gtids", buf_cstr(&gtids));
     json_u64(&r->json, "transactions", p->lacking);
-    point_put_txn(&r->json, "last", p->has_last ? &p->last : NULL);
+    point_put_txn(&r->json, "last", p->has_last ? &p->last : nullptr);
     if (!r->options.json && !x->options->is_rehearsal && (p->has_last || p->has_next)) {
         point_print_around(x);
     }

@@ -82,7 +82,7 @@ static void rehearsal_run(struct run *r, const struct restore_options *o,
         is_damaged = rehearsal_read(r, place, &m, !o->from.url);
     }
     if (!o->from.url && (run_ok(r) || is_damaged)) {
-        LOCAL_STR(damage) = is_damaged ? mem_str(r->failure.text) : NULL;
+        LOCAL_STR(damage) = is_damaged ? mem_str(r->failure.text) : nullptr;
         backup_records_verified(r, o->backup, o->is_rehearsal, damage);
     }
     if (is_damaged) {
@@ -101,8 +101,8 @@ void restore_verify_backup(struct run *r, const struct restore_options *given)
 {
     struct restore_options o = *given;
     struct backup_place place;
-    struct archive *archive = NULL;
-    struct backup_id *ids = NULL;
+    struct archive *archive = nullptr;
+    struct backup_id *ids = nullptr;
     struct errmsg em;
     if (backup_records_find_place(r, &o.from, o.cluster, &place) &&
         downloader_open(&place.access, place.cluster, &archive, &em)) {

@@ -113,7 +113,7 @@ static const char *take_ddl(struct related *t, const struct event_query *q, enum
         return "is DDL that may depend on any table";
     }
     if (!form.defines_tables || form.names_per_item == 1) { /* DROP TABLE links nothing */
-        return NULL;
+        return nullptr;
     }
     if (query_has_word(q, flavour, "UNION")) {
         return "may define a MERGE table";
@@ -130,7 +130,8 @@ static const char *take_ddl(struct related *t, const struct event_query *q, enum
     for (next_name(&c, &first); next_name(&c, &other);) {
         add_link(t, first, other);
     }
-    return names->is_unreadable || names->list.err ? "is DDL with names that cannot be read" : NULL;
+    return names->is_unreadable || names->list.err ? "is DDL with names that cannot be read"
+                                                   : nullptr;
 }
 
 void related_note(struct related *t, const struct log_item *item)
@@ -204,7 +205,7 @@ static bool list_has(struct buf *list, struct table_name name)
 static void list_add(struct buf *list, struct table_name name, bool whole_database)
 {
     if (!list->err && !list_has(list, name)) {
-        pattern_append(list, name.db, whole_database ? NULL : name.table);
+        pattern_append(list, name.db, whole_database ? nullptr : name.table);
     }
 }
 
@@ -245,7 +246,7 @@ const char *related_choose(struct restore *x)
         !list_replayed(t, x->options->tables, true)) {
         note_doubt(t, "too many databases", "have related or altered tables");
     }
-    const char *list = t->doubt[0] ? NULL : buf_cstr(&t->replayed);
+    const char *list = t->doubt[0] ? nullptr : buf_cstr(&t->replayed);
     if (list) {
         run_say(x->r, "Replaying all DDL, and the rows of %s.", list);
     } else {

@@ -29,16 +29,16 @@ static uint32_t replacement_server_id(const struct run *r, const struct local_se
     const char *user = r->node->user ? r->node->user : "";
     size_t n = strlen(BACKUP_USER_PREFIX);
     return strncmp(user, BACKUP_USER_PREFIX, n) ? s->server_id
-                                                : (uint32_t)strtoul(user + n, NULL, 10);
+                                                : (uint32_t)strtoul(user + n, nullptr, 10);
 }
 
 bool replacement_restore(struct run *r, const struct local_server *s, const char *host_dir)
 {
     const struct passwd *entry = getpwuid(s->user.uid);
-    LOCAL_STR(user) = mem_str(entry ? entry->pw_name : NULL);
+    LOCAL_STR(user) = mem_str(entry ? entry->pw_name : nullptr);
     LOCAL_STR(into) = server_config_path(s->dir, SWAP_NEW, "");
     LOCAL_BUF(unused, RUN_TEXT_MAX);
-    struct backup_host host = {.command = NULL};
+    struct backup_host host = {.command = nullptr};
     struct run restore; /* of its own, because it has its own JSON and GTIDs */
     if (!swap_check(r, s) || r->options.dry_run || !replacement_make_room(r, s, into)) {
         return run_ok(r);
@@ -52,7 +52,7 @@ bool replacement_restore(struct run *r, const struct local_server *s, const char
                                                      .is_replacement = true,
                                                      .server_id = replacement_server_id(r, s)});
     r->failure = restore.failure;
-    run_recover(&restore, attempt, NULL);
+    run_recover(&restore, attempt, nullptr);
     run_end(&restore, &unused);
     return run_ok(r);
 }

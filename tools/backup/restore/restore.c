@@ -70,7 +70,7 @@ static struct gtid_set *restore_surplus(const struct restore *x, const struct gt
     struct gtid gtid;
     if (s->applied) { /* a MariaDB position does not show what clients have written */
         (void)gtid_set_keep_related(surplus, x->point.gtids);
-        for (size_t at = 0; gtid_set_next(s->has, &at, &gtid, NULL);) {
+        for (size_t at = 0; gtid_set_next(s->has, &at, &gtid, nullptr);) {
             if (gtid.server == s->server_id && !gtid_set_contains(logged, &gtid)) {
                 (void)gtid_set_add(surplus, &gtid);
             }
@@ -113,7 +113,7 @@ void restore_warn_of_leftovers(struct restore *x)
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, s, "XA RECOVER")) {
         run_recover(r, attempt, "cannot check for prepared XA transactions");
-        json_str(&r->json, "prepared_xa", NULL);
+        json_str(&r->json, "prepared_xa", nullptr);
     } else {
         json_u64(&r->json, "prepared_xa", r->rows.nrows);
     }
@@ -175,7 +175,7 @@ static bool restore_ask_any_cluster(struct restore *x)
     if (!run_ok(r) || node_open(r->node)) {
         return run_ok(r);
     }
-    r->held = NULL;
+    r->held = nullptr;
     struct attempt attempt = run_attempt(r);
     if (run_read_cluster(r)) {
         spare_check_unknown(x);

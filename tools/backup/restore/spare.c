@@ -24,7 +24,7 @@ bool spare_check_unknown(struct restore *x)
 {
     struct run *r = x->r;
     const struct server *s = x->server;
-    const struct known_server *same = NULL;
+    const struct known_server *same = nullptr;
     for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
         if (k->address[0] && (k->server_id == s->server_id || !strcmp(k->address, s->name) ||
                               (s->uuid[0] && !strcmp(k->uuid, s->uuid)))) {
@@ -99,7 +99,7 @@ static void spare_check_mariadb_position(struct restore *x)
     LOCAL_GTIDS(position) = gtid_set_copy(s->applied);
     LOCAL_BUF(text, RUN_TEXT_MAX);
     bool is_beyond = false;
-    for (size_t at = 0; gtid_set_next(s->has, &at, &logged, NULL);) {
+    for (size_t at = 0; gtid_set_next(s->has, &at, &logged, nullptr);) {
         if (gtid_set_last(x->r->held, logged.domain, logged.server, &other) &&
             (!gtid_set_newest(position, logged.domain, &other) || other.gno < logged.gno)) {
             (void)gtid_set_add(position, &logged);

@@ -36,7 +36,7 @@ static bool load_parse_target(struct table_restore *x)
     const char *as = x->options->as, *dot = strchr(as, '.');
     LOCAL_BUF(quoted, RUN_TEXT_MAX);
     x->db = mem_printf("%.*s", (int)strcspn(as, "."), as);
-    x->table = dot ? dot + 1 : NULL;
+    x->table = dot ? dot + 1 : nullptr;
     sql_name(&quoted, "", x->db);
     x->quoted_db = mem_str(buf_cstr(&quoted));
     snprintf(x->staging, sizeof x->staging, "_holdfast_%08x_", XXH32(as, strlen(as), 0));
@@ -90,7 +90,7 @@ static bool load_connect(struct table_restore *x)
     struct attempt attempt = run_attempt(r);
     if (s->dialect.has_invisible_primary_keys) { /* the copy must not gain a column */
         server_ask(r, s, "SET SESSION sql_generate_invisible_primary_key = OFF");
-        run_recover(r, attempt, NULL); /* this needs a privilege */
+        run_recover(r, attempt, nullptr); /* this needs a privilege */
     }
     LOCAL_STR(purpose) = mem_printf("load%s", strchr(x->staging + 1, '_'));
     return value_is_yes(server_value(r, s, "SELECT GET_LOCK(%s, %d)",
@@ -144,7 +144,7 @@ static bool load_check_privileges(struct table_restore *x)
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, &x->source, "SELECT 1 FROM %s", missing) &&
         (r->failure.number == ER_UNKNOWN_TABLE || r->failure.number == ER_UNKNOWN_DATABASE)) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     attempt = run_attempt(r);
     server_ask(r, &x->source, "RENAME TABLE %s TO %s_too", missing, missing);
@@ -152,7 +152,7 @@ static bool load_check_privileges(struct table_restore *x)
         run_explain(r, "The account needs SELECT, INSERT, CREATE, ALTER and DROP on %s.*",
                     x->quoted_db);
     } else if (r->failure.number) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     return run_ok(r);
 }
@@ -218,7 +218,7 @@ bool table_load_insert(struct table_restore *x, struct buf *sql)
 {
     struct run *r = x->r;
     struct server *s = &x->source;
-    if (sql->len + 1 >= strtoull(server_value(r, s, "SELECT @@max_allowed_packet"), NULL, 10)) {
+    if (sql->len + 1 >= strtoull(server_value(r, s, "SELECT @@max_allowed_packet"), nullptr, 10)) {
         run_fail(r, ERROR_server_setting,
                  "%s needs a statement of %zu bytes. Raise max_allowed_packet on %s",
                  x->current->label, sql->len, s->name);
@@ -249,7 +249,7 @@ bool table_load_is_equal(struct table_restore *x, const struct recovered_table *
         mem_str(server_value(r, x->restored, "%s%s%s", buf_cstr(&sql), t->quoted, history));
     const char *found = server_value(r, &x->source, "%s%s%s", buf_cstr(&sql), t->destination,
                                      history);
-    if (strtoull(run_cell(r, 0, "n"), NULL, 10) != t->rows) {
+    if (strtoull(run_cell(r, 0, "n"), nullptr, 10) != t->rows) {
         run_fail(r, ERROR_copy_failed, "the copy of %s has %s rows instead of %" PRIu64, t->label,
                  run_cell(r, 0, "n"), t->rows);
     }

@@ -186,8 +186,8 @@ static bool tables_check_columns(struct table_restore *x)
     struct run *r = x->r;
     LOCAL_RESULT(columns);
     LOCAL_BUF(zoned, DUMP_SCRIPT_MAX);
-    column_definitions_list(r, x->restored, NULL, &columns);
-    time_zone_put_names(r, x->restored, NULL, true, &zoned);
+    column_definitions_list(r, x->restored, nullptr, &columns);
+    time_zone_put_names(r, x->restored, nullptr, true, &zoned);
     for (struct recovered_table *t = x->tables; t < x->tables + x->n && run_ok(r); t++) {
         for (size_t i = 0; i < columns.nrows; i++) {
             LOCAL_BUF(values, RUN_TEXT_MAX);
@@ -344,7 +344,7 @@ static void tables_report_one(struct table_restore *x, const struct recovered_ta
     struct run *r = x->r;
     LOCAL_STR(as) = x->db ? mem_printf("%s.%s", x->db, t->new_name) : mem_str(t->new_name);
     run_say(r, "%s -> %s: %" PRIu64 " row%s", t->label, as, t->rows, t->rows == 1 ? "" : "s");
-    json_open(&r->json, NULL, '{');
+    json_open(&r->json, nullptr, '{');
     json_str(&r->json, "table", t->label);
     json_str(&r->json, "as", as);
     json_u64(&r->json, "rows", t->rows);
@@ -354,7 +354,7 @@ static void tables_report_one(struct table_restore *x, const struct recovered_ta
         run_say(r, "  Not created. Run these statements only if the copy replaces the original:");
     }
     for (size_t at = 0; at < t->omitted.len; at += strlen((char *)t->omitted.data + at) + 1) {
-        json_str(&r->json, NULL, (char *)t->omitted.data + at);
+        json_str(&r->json, nullptr, (char *)t->omitted.data + at);
         tables_say_statement(r, t, (char *)t->omitted.data + at);
     }
     json_close(&r->json, ']');

@@ -108,7 +108,7 @@ static bool target_lock(struct run *r, struct restore_target *t, const char *pat
     struct owner
         again; /* the keeper may have replaced a part of the path by a link, for a moment */
     errno = EPERM;
-    bool is_resolved = realpath(path, t->path) && !owner_find(t->path, &again, NULL) &&
+    bool is_resolved = realpath(path, t->path) && !owner_find(t->path, &again, nullptr) &&
                        again.uid == keeper.uid;
     AS_OWNER(keeper);
     if (!is_resolved || (t->fd = open(t->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
@@ -142,7 +142,7 @@ bool target_open(struct run *r, struct restore_target *t, const char *path, cons
         return (realpath(parent, t->path) && target_pretend(t)) ||
                run_fail(r, ERROR_file_error, "cannot use %s: %s", parent, strerror(errno));
     }
-    if (is_new && !(file_make_directory(plain, 0750, NULL) && file_sync_directory_of(plain))) {
+    if (is_new && !(file_make_directory(plain, 0750, nullptr) && file_sync_directory_of(plain))) {
         return run_fail(r, ERROR_file_error, "cannot create %s: %s", path, strerror(errno));
     }
     if (owner_find(path, &keeper, &em)) {

@@ -67,7 +67,7 @@ static bool find_own_address(const char *host, struct env_addr *own, int *reserv
     int route = socket(found->ai_family, SOCK_DGRAM, 0);
     bool ok = !connect(route, found->ai_addr, found->ai_addrlen) &&
               !getsockname(route, (struct sockaddr *)&addr, &size) &&
-              !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, NULL, 0,
+              !getnameinfo((struct sockaddr *)&addr, size, own->host, sizeof own->host, nullptr, 0,
                            NI_NUMERICHOST) &&
               reserve_port(found->ai_family, reservation, &own->port);
     close(route);
@@ -88,7 +88,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
                         s->name, strerror(errno));
     }
     via = listen;
-    if (r->options.via && !env_addr_parse(r->options.via, listen.port, &via, NULL)) {
+    if (r->options.via && !env_addr_parse(r->options.via, listen.port, &via, nullptr)) {
         listen = via;
         if (!env_host_is_loopback(via.host)) {
             snprintf(listen.host, sizeof listen.host, "%s",
@@ -123,7 +123,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     sigset_t none;
     sigemptyset(&none);
     (void)setsid();
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
     (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
     (void)dup2(STDERR_FILENO, STDOUT_FILENO);
     int rv = fchdir(t->dir.lock) ? err_errno(&em, errno, "cannot enter %s", t->dir.path) : 0;
@@ -140,7 +140,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
     end_with_parent(parent, SIGKILL);
     if (!rv) {
         char config[] = OWN_DIR "/holdfast.conf";
-        fexecve(program, (char *[]){"holdfastd", "--seed", "--config", config, NULL}, environ);
+        fexecve(program, (char *[]){"holdfastd", "--seed", "--config", config, nullptr}, environ);
         err_errno(&em, errno, "cannot run holdfastd as user %u", (unsigned)geteuid());
     }
     report_warn("%s", em.text);
@@ -168,7 +168,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
             report_warn("%s", em.text);
             _exit(EXIT_FAILURE);
         }
-        while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
+        while (pid > 0 && waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
 }
@@ -206,7 +206,7 @@ static bool start_node(struct run *r, struct temporary_node *t, const struct ser
     r->options.via = t->via;
     for (double end = clock_seconds() + START_S;
          run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
-        if (waitpid(t->pid, NULL, WNOHANG)) {
+        if (waitpid(t->pid, nullptr, WNOHANG)) {
             t->pid = 0;
             run_fail(r, ERROR_node_exited, "the temporary node exited");
         } else if (clock_seconds() > end) {
@@ -231,13 +231,13 @@ void temporary_node_end(struct run *r, struct temporary_node *t)
 {
     if (t->cache_filler) {
         (void)kill(t->cache_filler, SIGKILL);
-        (void)waitpid(t->cache_filler, NULL, 0);
+        (void)waitpid(t->cache_filler, nullptr, 0);
     }
     if (t->pid) {
         node_close(r->node);
-        r->options.via = NULL;
+        r->options.via = nullptr;
         (void)kill(t->pid, SIGKILL);
-        (void)waitpid(t->pid, NULL, 0);
+        (void)waitpid(t->pid, nullptr, 0);
     }
     scratch_remove(&t->dir);
 }

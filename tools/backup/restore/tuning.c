@@ -33,8 +33,8 @@ static const struct setting {
     {{"gtid_strict_mode"}, "OFF"},
     /* speed */
     {{"sync_binlog"}, "0"},
-    {{"innodb_flush_log_at_trx_commit"}, NULL},
-    {{"replica_parallel_workers", "slave_parallel_workers"}, NULL},
+    {{"innodb_flush_log_at_trx_commit"}, nullptr},
+    {{"replica_parallel_workers", "slave_parallel_workers"}, nullptr},
 };
 enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS, SEMI_SYNC_ROW = 2, LOG_FLUSH_ROW = 7 };
 
@@ -47,14 +47,14 @@ static const char *setting_find(const struct result *variables, const struct set
             return *name;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* 0: unknown. Both values are the number of cores unless somebody has set them. */
 static unsigned long tuning_count_cores(struct run *r, struct server *s)
 {
     if (s->dialect.has_thread_pool_size) {
-        return strtoul(server_value(r, s, "SELECT @@GLOBAL.thread_pool_size"), NULL, 10);
+        return strtoul(server_value(r, s, "SELECT @@GLOBAL.thread_pool_size"), nullptr, 10);
     }
     if (!s->dialect.has_resource_groups) {
         return 0;
@@ -62,7 +62,7 @@ static unsigned long tuning_count_cores(struct run *r, struct server *s)
     const char *cpus = server_value(
         r, s,
         "SELECT VCPU_IDS FROM information_schema.RESOURCE_GROUPS WHERE RESOURCE_GROUP_NAME = 'SYS_default'");
-    return !strncmp(cpus, "0-", 2) ? strtoul(cpus + 2, NULL, 10) + 1 : !strcmp(cpus, "0");
+    return !strncmp(cpus, "0-", 2) ? strtoul(cpus + 2, nullptr, 10) + 1 : !strcmp(cpus, "0");
 }
 
 /* MariaDB's parallel appliers keep no order between GTID domains. If two domains change the same

@@ -113,7 +113,7 @@ static int conn_connect_address(struct conn *c, const struct sockaddr *sa, sockl
             }
         }
         if (!rv && failed) {
-            rv = err_set(em, err_errno(NULL, failed, "connect"), "%s", strerror(failed));
+            rv = err_set(em, err_errno(nullptr, failed, "connect"), "%s", strerror(failed));
         }
     }
     if (rv) {
@@ -140,7 +140,7 @@ static int conn_connect_path(struct conn *c, const char *path, struct errmsg *em
 static void conn_print_ip(const struct addrinfo *ai, const char *host, char ip[INET_ADDRSTRLEN])
 {
     if (ai->ai_family != AF_INET ||
-        getnameinfo(ai->ai_addr, ai->ai_addrlen, ip, INET_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST) ||
+        getnameinfo(ai->ai_addr, ai->ai_addrlen, ip, INET_ADDRSTRLEN, nullptr, 0, NI_NUMERICHOST) ||
         (!strncmp(ip, "127.", strlen("127.")) && strcmp(ip, host) != 0)) {
         ip[0] = 0;
     }
@@ -151,7 +151,7 @@ static void conn_print_ip(const struct addrinfo *ai, const char *host, char ip[I
 static char *conn_known_host(const char *host)
 {
     LOCAL_STR(key) = mem_printf(" %s=", host);
-    const char *all = getenv(KNOWN_HOSTS_VARIABLE), *at = all ? strstr(all, key) : NULL;
+    const char *all = getenv(KNOWN_HOSTS_VARIABLE), *at = all ? strstr(all, key) : nullptr;
     return at ? mem_printf("%.*s", (int)strcspn(at + strlen(key), " "), at + strlen(key))
               : mem_str(host);
 }
@@ -160,7 +160,7 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                              .ai_flags = AI_ADDRCONFIG | AI_NUMERICSERV};
-    struct addrinfo *list = NULL;
+    struct addrinfo *list = nullptr;
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)addr->port);
     LOCAL_STR(host) = conn_known_host(addr->host);
@@ -177,8 +177,8 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
         rv = conn_connect_address(c, ai->ai_addr, ai->ai_addrlen, em);
         if (!rv) {
             conn_print_ip(ai, addr->host, c->ip);
-            (void)getnameinfo(ai->ai_addr, ai->ai_addrlen, c->peer_ip, sizeof c->peer_ip, NULL, 0,
-                              NI_NUMERICHOST);
+            (void)getnameinfo(ai->ai_addr, ai->ai_addrlen, c->peer_ip, sizeof c->peer_ip, nullptr,
+                              0, NI_NUMERICHOST);
         }
         if (!rv || rv == E_TIMEOUT) {
             break;
@@ -246,7 +246,7 @@ static int conn_next_packet(struct conn *c, struct packet *p, struct errmsg *em)
         }
         if (n > 0) {
             /* wire_next returns the same error, after the packets before it */
-            (void)wire_feed(c->wire, c->chunk, (size_t)n, NULL);
+            (void)wire_feed(c->wire, c->chunk, (size_t)n, nullptr);
         }
     }
 }
@@ -263,7 +263,7 @@ static int conn_log_in(struct conn *c, struct client_auth *auth, bool *refused, 
             return rv;
         }
         rv = client_auth_packet(auth, c->wire, &p, em);
-        int sent = conn_flush(c, rv < 0 ? NULL : em);
+        int sent = conn_flush(c, rv < 0 ? nullptr : em);
         if (rv >= 0 && sent) {
             rv = sent;
         }
@@ -288,7 +288,7 @@ static const char *conn_system_user(void)
 static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool *refused,
                              struct errmsg *em)
 {
-    struct tls_ctx *tls = NULL;
+    struct tls_ctx *tls = nullptr;
     bool local = opts->addr.is_path;
     enum tls_mode mode = local ? TLS_DISABLED : opts->tls_mode;
     if (mode != TLS_DISABLED) {
@@ -318,7 +318,7 @@ static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool 
         .nattrs = nattrs,
         .tls_mode = mode,
         .tls = tls,
-        .server_name = local ? NULL : opts->addr.host,
+        .server_name = local ? nullptr : opts->addr.host,
         .local = local,
         .no_rsa = !opts->public_key,
         .trust = opts->trust,
@@ -356,7 +356,7 @@ static int conn_connect(const struct env_addr *addr, unsigned ms, struct conn **
 int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, struct errmsg *em)
 {
     struct conn *c;
-    *conn = NULL;
+    *conn = nullptr;
     *refused = false;
     struct env_addr addr = opts->addr;
     if (opts->ip) {
@@ -386,7 +386,7 @@ void conn_put_ips(struct buf *b, const char *before, const char *host)
 {
     struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM}, *list;
     char ip[INET_ADDRSTRLEN];
-    if (!getaddrinfo(host, NULL, &hints, &list)) {
+    if (!getaddrinfo(host, nullptr, &hints, &list)) {
         for (const struct addrinfo *ai = list; ai; ai = ai->ai_next) {
             conn_print_ip(ai, host, ip);
             buf_printf(b, "%s%s", ip[0] ? before : "", ip);
@@ -399,10 +399,10 @@ bool conn_is_same_endpoint(const struct env_addr *a, const struct env_addr *b)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *of_a, *of_b;
     bool is_same = false;
-    if (a->port != b->port || getaddrinfo(a->host, NULL, &hints, &of_a)) {
+    if (a->port != b->port || getaddrinfo(a->host, nullptr, &hints, &of_a)) {
         return false;
     }
-    if (!getaddrinfo(b->host, NULL, &hints, &of_b)) {
+    if (!getaddrinfo(b->host, nullptr, &hints, &of_b)) {
         for (const struct addrinfo *x = of_a; x; x = x->ai_next) {
             for (const struct addrinfo *y = of_b; y; y = y->ai_next) {
                 is_same |= x->ai_addrlen == y->ai_addrlen &&
@@ -419,11 +419,11 @@ static int conn_exchange_bytes(struct conn *c, struct tls *tls, const struct buf
                                struct buf *answer, struct errmsg *em)
 {
     struct buf *out = wire_output(c->wire);
-    int rv = tls_feed(tls, NULL, 0, answer, out, em);
+    int rv = tls_feed(tls, nullptr, 0, answer, out, em);
     while (!rv) {
         if (question && tls_ready(tls)) {
             rv = tls_write(tls, question->data, question->len, out, em);
-            question = NULL;
+            question = nullptr;
         }
         rv = rv ? rv : conn_flush(c, em);
         rv = rv ? rv : conn_wait(c, c->fd, POLLIN, em);
@@ -446,7 +446,7 @@ static int conn_own_address(const struct conn *c, struct env_addr *own, struct e
     socklen_t n = sizeof sa;
     *own = (struct env_addr){.port = 0};
     return getsockname(c->fd, (struct sockaddr *)&sa, &n) ||
-                   getnameinfo((struct sockaddr *)&sa, n, own->host, sizeof own->host, NULL, 0,
+                   getnameinfo((struct sockaddr *)&sa, n, own->host, sizeof own->host, nullptr, 0,
                                NI_NUMERICHOST)
                ? err_errno(em, errno, "getsockname")
                : 0;
@@ -462,7 +462,7 @@ int conn_exchange(const struct env_addr *addr, struct tls_ctx *ctx, unsigned ms,
         rv = conn_own_address(c, own, em);
     }
     if (!rv) {
-        struct tls *tls = tls_client_new(ctx, NULL, em);
+        struct tls *tls = tls_client_new(ctx, nullptr, em);
         rv = tls ? conn_exchange_bytes(c, tls, question, answer, em) : E_TLS;
         tls_free(tls);
     }
@@ -477,7 +477,7 @@ void conn_close(struct conn *c)
     }
     conn_begin_step(c, 1000);
     if (command_put(c->wire, COM_QUIT) == 0) {
-        (void)conn_flush(c, NULL); /* a courtesy: the server notices the closed socket anyway */
+        (void)conn_flush(c, nullptr); /* a courtesy: the server notices the closed socket anyway */
     }
     conn_free(c);
 }

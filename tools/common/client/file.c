@@ -23,7 +23,7 @@ static char *file_directory_of(const char *path)
 static bool file_find_user(const char *path, struct owner *user)
 {
     LOCAL_STR(dir) = file_directory_of(path);
-    return !owner_find(dir, user, NULL);
+    return !owner_find(dir, user, nullptr);
 }
 
 bool file_sync_directory_of(const char *path)
@@ -43,7 +43,7 @@ static bool file_write(const char *path, struct buf *content, uid_t uid, gid_t g
         return false;
     }
     bool done = (geteuid() || !fchown(fd, uid, gid)) && !fchmod(fd, mode) &&
-                !out_write(fd, content, NULL) && !fsync(fd) && !rename(temporary, path) &&
+                !out_write(fd, content, nullptr) && !fsync(fd) && !rename(temporary, path) &&
                 file_sync_directory_of(path);
     int failure = errno;
     close(fd);
@@ -110,8 +110,8 @@ bool file_remove(const char *path)
 bool file_resolve(const char *path, char resolved[PATH_MAX])
 {
     struct owner before, after;
-    if (owner_find(path, &before, NULL) || !realpath(path, resolved) ||
-        owner_find(resolved, &after, NULL)) {
+    if (owner_find(path, &before, nullptr) || !realpath(path, resolved) ||
+        owner_find(resolved, &after, nullptr)) {
         return false;
     }
     errno = EPERM;

@@ -20,7 +20,7 @@ static char *find_installed(const char *name)
     char own[PATH_MAX] = "";
     const char *given = getenv("PATH");
     ssize_t n = readlink("/proc/self/exe", own, sizeof own - 1);
-    char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : NULL;
+    char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : nullptr;
     static const char *const places[] = {"", "../sbin/", "../bin/"};
     for (size_t i = 0; slash && i < sizeof places / sizeof places[0]; i++) {
         LOCAL_STR(path) = mem_printf("%.*s/%s%s", (int)(slash - own), own, places[i], name);
@@ -35,7 +35,7 @@ static char *find_installed(const char *name)
             return mem_str(path);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int holdfastd_exec(const char *command, char *const *args)

@@ -27,18 +27,18 @@ enum { FILE_MAX = 4096 + READ_AT_ONCE }; /* bytes */
 /* Returns NULL for any other account than that of a host. */
 static char *host_password_path(const struct node *node)
 {
-    const char *slash = node->tls.ca ? strrchr(node->tls.ca, '/') : NULL;
+    const char *slash = node->tls.ca ? strrchr(node->tls.ca, '/') : nullptr;
     return slash && node->user && token_is_host_account(node->user)
                ? mem_printf("%.*s/%s" HOST_PASSWORD_ENDING, (int)(slash - node->tls.ca),
                             node->tls.ca, node->user)
-               : NULL;
+               : nullptr;
 }
 
 struct host_passwords host_password_read(const struct node *node)
 {
     struct host_passwords stored = {.newest = ""};
     LOCAL_STR(path) = host_password_path(node);
-    LOCAL_STR(heading) = path ? mem_printf(HEADING, node->user) : NULL;
+    LOCAL_STR(heading) = path ? mem_printf(HEADING, node->user) : nullptr;
     LOCAL_SECRET(text, FILE_MAX);
     if (path && !input_read_path(path, &text) &&
         !strncmp(buf_cstr(&text), heading, strlen(heading))) {

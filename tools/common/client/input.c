@@ -103,7 +103,7 @@ bool input_confirm(const char *fmt, ...)
     progress_clear();
     BUF_FORMAT(&question, fmt);
     buf_str(&question, " [y/N] ");
-    (void)out_print(STDERR_FILENO, &question, NULL);
+    (void)out_print(STDERR_FILENO, &question, nullptr);
     ssize_t n = read(fd, answer, sizeof answer); /* a terminal gives one line */
     close(fd);
     return n > 0 && (answer[0] == 'y' || answer[0] == 'Y');

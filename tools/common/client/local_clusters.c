@@ -29,7 +29,7 @@ static const char SUFFIX[] = ".conf";
 const char *local_clusters_own_dir(const char *option)
 {
     const char *dir = option ? option : getenv("HOLDFAST_DIR");
-    return dir && dir[0] ? dir : NULL;
+    return dir && dir[0] ? dir : nullptr;
 }
 
 const char *local_clusters_dir(const char *option)
@@ -73,21 +73,21 @@ static int take_config_key(void *arg, const char *section, const char *key, cons
     char name[64];
     snprintf(name, sizeof name, "%s.%s", section, key);
     if (!strcmp(name, "node.id")) {
-        c->id = strtoull(value, NULL, 10);
+        c->id = strtoull(value, nullptr, 10);
     } else if (!strcmp(name, "node.data_dir")) {
         snprintf(c->data_dir, sizeof c->data_dir, "%s", value);
     } else if (!strcmp(name, "mysql.socket")) {
         snprintf(c->socket.host, sizeof c->socket.host, "%s", value);
     } else if (!strcmp(name, "mysql.listen")) {
-        (void)env_addr_parse(value, PORT_CLIENTS, &c->mysql, NULL);
+        (void)env_addr_parse(value, PORT_CLIENTS, &c->mysql, nullptr);
     } else if (!strcmp(name, "raft.listen")) {
-        (void)env_addr_parse(value, PORT_MEMBERS, &c->raft, NULL);
+        (void)env_addr_parse(value, PORT_MEMBERS, &c->raft, nullptr);
     } else if (!strcmp(name, "raft.join") && !strchr(value, ',')) {
-        (void)env_addr_parse(value, PORT_MEMBERS, &c->join, NULL);
+        (void)env_addr_parse(value, PORT_MEMBERS, &c->join, nullptr);
     } else if (!strcmp(name, "raft.join_token_id")) {
         snprintf(c->join_token_id, sizeof c->join_token_id, "%s", value);
     } else if (!strcmp(name, "http.listen")) {
-        (void)env_addr_parse(value, PORT_HTTP, &c->http, NULL);
+        (void)env_addr_parse(value, PORT_HTTP, &c->http, nullptr);
     }
     return 1;
 }
@@ -138,7 +138,7 @@ int local_clusters_read(struct local_clusters *list, const char *dir, struct err
         return err_set(em, E_INVALID, "the directory's path is longer than %d bytes",
                        LOCAL_PATH_SIZE - 1);
     }
-    int n = scandir(dir, &files, NULL, NULL);
+    int n = scandir(dir, &files, nullptr, nullptr);
     if (n < 0) {
         return errno == ENOENT ? 0 : err_set(em, E_IO, "cannot read %s: %s", dir, strerror(errno));
     }
@@ -160,7 +160,7 @@ const struct local_cluster *local_clusters_find(const struct local_clusters *lis
             return &list->all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct local_cluster *local_clusters_pick(const struct local_clusters *list, const char *dir,
@@ -168,7 +168,7 @@ const struct local_cluster *local_clusters_pick(const struct local_clusters *lis
 {
     const struct local_cluster *c = name           ? local_clusters_find(list, name)
                                     : list->n == 1 ? list->all
-                                                   : NULL;
+                                                   : nullptr;
     LOCAL_BUF(names, 4096);
     for (size_t i = 0; i < list->n && i <= NAMES_SHOWN; i++) {
         buf_printf(&names, "%s%s", i ? ", " : "", i < NAMES_SHOWN ? list->all[i].name : "...");
@@ -181,7 +181,7 @@ const struct local_cluster *local_clusters_pick(const struct local_clusters *lis
         err_set(em, E_INVALID, "this machine has %zu clusters; choose one with -C NAME: %s",
                 list->n, buf_cstr(&names));
     }
-    return c && !local_cluster_check(c, em) ? c : NULL;
+    return c && !local_cluster_check(c, em) ? c : nullptr;
 }
 
 void local_clusters_free(struct local_clusters *list)

@@ -47,7 +47,7 @@ static void *inquiry_run(void *arg)
     node.is_quiet = true;
     q->ask(q->cluster, &node, q->answer);
     node_close(&node);
-    return NULL;
+    return nullptr;
 }
 
 void local_nodes_ask(const struct local_clusters *list, double seconds, local_node_question *ask,
@@ -60,11 +60,11 @@ void local_nodes_ask(const struct local_clusters *list, double seconds, local_no
                                   .ask = ask,
                                   .answer = (char *)answers + i * size,
                                   .deadline = deadline};
-        all[i].has_thread = !pthread_create(&all[i].thread, NULL, inquiry_run, &all[i]);
+        all[i].has_thread = !pthread_create(&all[i].thread, nullptr, inquiry_run, &all[i]);
     }
     for (size_t i = 0; i < list->n; i++) {
         if (all[i].has_thread) {
-            pthread_join(all[i].thread, NULL);
+            pthread_join(all[i].thread, nullptr);
         } else {
             inquiry_run(&all[i]);
         }

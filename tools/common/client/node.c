@@ -89,7 +89,7 @@ int node_open(struct node *node)
         return OUTCOME_USAGE;
     }
     if (!node->tls.ca) {
-        return node_connect_first(node, NULL);
+        return node_connect_first(node, nullptr);
     }
     if (input_load("ssl-ca", node->tls.ca, " to be a certificate", &ca, &em)) {
         snprintf(node->error, sizeof node->error, "%s", em.text);
@@ -106,7 +106,7 @@ int node_connect(struct node *node)
 void node_close(struct node *node)
 {
     conn_close(node->conn);
-    node->conn = NULL;
+    node->conn = nullptr;
 }
 
 bool node_is_stopped(const struct node *node)
@@ -116,7 +116,7 @@ bool node_is_stopped(const struct node *node)
 
 static int node_check_answer(struct node *node, const char *sql, struct result *result)
 {
-    const char *missing = node->takes_any_answer ? NULL : rows_missing_column(result, sql);
+    const char *missing = node->takes_any_answer ? nullptr : rows_missing_column(result, sql);
     if (!missing) {
         return OUTCOME_OK;
     }

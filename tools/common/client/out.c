@@ -157,14 +157,14 @@ void json_close(struct json *j, char bracket)
 struct json json_begin(struct buf *b, char bracket)
 {
     struct json j = {.b = b, .first = true};
-    json_open(&j, NULL, bracket);
+    json_open(&j, nullptr, bracket);
     return j;
 }
 
 struct json json_begin_line(struct buf *b)
 {
     struct json j = {.b = b, .first = true, .is_line = true};
-    json_open(&j, NULL, '{');
+    json_open(&j, nullptr, '{');
     return j;
 }
 
@@ -241,7 +241,7 @@ void json_number(struct json *j, const char *key, const char *digits)
         json_key(j, key);
         buf_str(j->b, digits);
     } else {
-        json_str(j, key, digits && digits[0] ? digits : NULL);
+        json_str(j, key, digits && digits[0] ? digits : nullptr);
     }
 }
 
@@ -313,7 +313,7 @@ void json_rows(struct json *j, const char *key, const struct result *r)
 {
     json_open(j, key, '[');
     for (size_t row = 0; row < r->nrows; row++) {
-        json_row(j, NULL, r, row);
+        json_row(j, nullptr, r, row);
     }
     json_close(j, ']');
 }
@@ -321,7 +321,7 @@ void json_rows(struct json *j, const char *key, const struct result *r)
 void out_json_rows(struct buf *b, const struct result *r)
 {
     struct json j = {.b = b, .first = true};
-    json_rows(&j, NULL, r);
+    json_rows(&j, nullptr, r);
     buf_u8(b, '\n');
 }
 

@@ -69,7 +69,7 @@ static void summary_ask(const struct local_cluster *cluster, struct node *node, 
         snprintf(s->unknown, sizeof s->unknown,
                  "a member does not answer, so its problems are unknown");
     }
-    s->state = status_judge(&s->leader, has_problems ? &s->problems : NULL);
+    s->state = status_judge(&s->leader, has_problems ? &s->problems : nullptr);
 }
 
 static void summary_free(struct summary *s)
@@ -254,20 +254,20 @@ static void summary_put_json(const struct summary *s, struct json *j)
 {
     struct replica_lag lag = summary_lag(s);
     const char *source = summary_value(s, STATUS_source);
-    json_open(j, NULL, '{');
+    json_open(j, nullptr, '{');
     json_str(j, "name", s->name);
     json_str(j, "state", STATE_NAMES[s->state]);
-    json_str(j, "unknown_reason", s->unknown[0] ? s->unknown : NULL);
+    json_str(j, "unknown_reason", s->unknown[0] ? s->unknown : nullptr);
     status_json_bool(j, "protected", &s->leader, STATUS_protected);
     status_json_str(j, "protected_reason", &s->leader, STATUS_protected_reason);
     status_json_writes(j, &s->leader);
-    json_str(j, "source", source[0] ? source : NULL);
+    json_str(j, "source", source[0] ? source : nullptr);
     json_number(j, "node_id", status_value(&s->own, STATUS_node_id));
     json_number(j, "leader_id", summary_value(s, STATUS_leader_id));
     if (s->topology.n) {
         json_u64(j, "replicas", lag.replicas);
     } else {
-        json_str(j, "replicas", NULL);
+        json_str(j, "replicas", nullptr);
     }
     json_u64(j, "lag_seconds", lag.seconds);
     json_bool(j, "lag_exact", lag.is_known);

@@ -36,7 +36,7 @@ static bool password_wait(int fd, const sigset_t *wait_mask)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};
     return !caught_signal &&
-           (ppoll(&p, 1, NULL, wait_mask) >= 0 || (errno == EINTR && !caught_signal));
+           (ppoll(&p, 1, nullptr, wait_mask) >= 0 || (errno == EINTR && !caught_signal));
 }
 
 /* Reads one line. `wait_mask`: the caller has blocked the signals, and this signal mask applies
@@ -100,9 +100,9 @@ static int password_ask_terminal(int fd, const char *prompt, char out[PASSWORD_S
     int rv = password_read_line(fd, &before, out, em);
     (void)dprintf(fd, "\n");
     tcsetattr(fd, TCSAFLUSH, &shown);
-    sigprocmask(SIG_SETMASK, &before, NULL);
+    sigprocmask(SIG_SETMASK, &before, nullptr);
     for (int i = 0; i < NSIGNALS; i++) {
-        sigaction(SIGNALS[i], &old[i], NULL);
+        sigaction(SIGNALS[i], &old[i], nullptr);
     }
     if (caught_signal) {
         int number = caught_signal;
@@ -122,7 +122,7 @@ int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em)
             "cannot ask for the password: standard input is in use, and there is no terminal");
     }
     if (fd < 0) {
-        return password_read_line(STDIN_FILENO, NULL, out, em);
+        return password_read_line(STDIN_FILENO, nullptr, out, em);
     }
     int rv = password_ask_terminal(fd, prompt, out, em);
     close(fd);

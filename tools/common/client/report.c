@@ -60,7 +60,8 @@ int report_failure(const struct error *error, const char *fmt, ...)
     bool has_newline = text[0] && text[strlen(text) - 1] == '\n';
     buf_printf(&lines, "holdfast: %s%s", text, has_newline ? "" : "\n");
     progress_clear();
-    (void)out_print(STDERR_FILENO, &lines, NULL); /* there is no other place to report a failure */
+    (void)out_print(STDERR_FILENO, &lines,
+                    nullptr); /* there is no other place to report a failure */
     return outcome_of(error->name);
 }
 

@@ -24,14 +24,14 @@ const char *rows_missing_column(const struct result *r, const char *sql)
             return column_name(column);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *rows_value(const struct result *r, size_t row, enum answer_column column)
 {
     int at = result_column(r, column_name(column));
     CHECK(at >= 0 || row >= r->nrows);
-    return result_value(r, row, (size_t)at, NULL);
+    return result_value(r, row, (size_t)at, nullptr);
 }
 
 const char *rows_text(const struct result *r, size_t row, enum answer_column column)
@@ -43,7 +43,7 @@ const char *rows_text(const struct result *r, size_t row, enum answer_column col
 const char *rows_optional(const struct result *r, size_t row, enum optional_column column)
 {
     const char *name = column_optional_name(column);
-    return result_column(r, name) < 0 ? NULL : rows_cell_or(r, row, name, "");
+    return result_column(r, name) < 0 ? nullptr : rows_cell_or(r, row, name, "");
 }
 
 const char *rows_cell_or(const struct result *r, size_t row, const char *column, const char *absent)
@@ -54,7 +54,7 @@ const char *rows_cell_or(const struct result *r, size_t row, const char *column,
 
 const char *rows_single(const struct result *r)
 {
-    const char *value = result_value(r, 0, 0, NULL);
+    const char *value = result_value(r, 0, 0, nullptr);
     return value ? value : "";
 }
 
@@ -62,12 +62,12 @@ const char *rows_find(const struct result *r, const char *prefix, const char *na
 {
     size_t n = strlen(prefix);
     for (size_t i = 0; i < r->nrows; i++) {
-        const char *key = result_value(r, i, 0, NULL);
+        const char *key = result_value(r, i, 0, nullptr);
         if (key && strncasecmp(key, prefix, n) == 0 && strcasecmp(key + n, name) == 0) {
-            return result_value(r, i, 1, NULL);
+            return result_value(r, i, 1, nullptr);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool value_is_yes(const char *value)
@@ -83,7 +83,7 @@ const char *row_text(const struct row_cursor *in, enum answer_column column)
 
 uint64_t row_number(const struct row_cursor *in, enum answer_column column)
 {
-    return strtoull(row_text(in, column), NULL, 10);
+    return strtoull(row_text(in, column), nullptr, 10);
 }
 
 int row_state(struct row_cursor *in, enum answer_column column, const char *const *names, size_t n)
@@ -107,7 +107,7 @@ size_t rows_next_by_number(const struct result *r, enum answer_column column,
     unsigned long long after = *number;
     size_t next = r->nrows;
     for (size_t row = 0; row < r->nrows; row++) {
-        unsigned long long value = strtoull(rows_text(r, row, column), NULL, 10);
+        unsigned long long value = strtoull(rows_text(r, row, column), nullptr, 10);
         if (value > after && (next == r->nrows || value < *number)) {
             next = row;
             *number = value;

@@ -31,11 +31,11 @@ static bool status_is_protected(const struct result *status)
 const char *status_time(const struct result *status, enum status_variable variable,
                         char text[TIME_SIZE])
 {
-    time_t seconds = (time_t)strtoull(status_shown(status, variable), NULL, 10);
+    time_t seconds = (time_t)strtoull(status_shown(status, variable), nullptr, 10);
     struct tm tm;
     return seconds && strftime(text, TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm))
                ? text
-               : NULL;
+               : nullptr;
 }
 
 /* ---- JSON ---- */
@@ -44,7 +44,7 @@ static void status_json_part(struct json *j, const char *key, const char *error_
                              const struct part *part)
 {
     if (part->em.text[0]) {
-        json_str(j, key, NULL);
+        json_str(j, key, nullptr);
         json_str(j, error_key, part->em.text);
     } else {
         json_rows(j, key, &part->rows);
@@ -65,7 +65,7 @@ static void status_json_archive(struct json *j, const struct result *status)
 {
     char time[TIME_SIZE];
     if (!status_shown(status, STATUS_archive)[0]) {
-        json_str(j, "archive", NULL);
+        json_str(j, "archive", nullptr);
         return;
     }
     json_open(j, "archive", '{');
@@ -81,7 +81,7 @@ static void status_json_backups(struct json *j, const struct result *status)
 {
     char time[TIME_SIZE];
     if (!status_shown(status, STATUS_backup_last)[0]) {
-        json_str(j, "backups", NULL);
+        json_str(j, "backups", nullptr);
         return;
     }
     json_open(j, "backups", '{');
@@ -97,7 +97,7 @@ static void status_json_waivers(struct json *j, const char *names)
     json_open(j, "waivers", '[');
     while (names && *names) {
         size_t n = strcspn(names, ",");
-        json_text(j, NULL, names, n);
+        json_text(j, nullptr, names, n);
         names += n + strspn(names + n, ", ");
     }
     json_close(j, ']');
@@ -107,7 +107,7 @@ static void status_json_servers(struct json *j, const struct result *servers)
 {
     json_open(j, "servers", '[');
     for (size_t i = 0; i < servers->nrows; i++) {
-        json_open(j, NULL, '{');
+        json_open(j, nullptr, '{');
         json_number(j, "server_id", rows_value(servers, i, SERVER_Server_id));
         json_str(j, "address", rows_value(servers, i, SERVER_Address));
         json_str(j, "state", rows_value(servers, i, SERVER_State));
@@ -123,7 +123,7 @@ void status_json_writes(struct json *j, const struct result *status)
     json_open(j, "writes", '{');
     json_str(j, "state", WRITES_STATE_NAMES[headline_writes_state(status)]);
     status_json_str(j, "cause", status, STATUS_writes_cause);
-    json_str(j, "reason", reason[0] ? reason : NULL);
+    json_str(j, "reason", reason[0] ? reason : nullptr);
     json_number(j, "seconds", headline_writes_seconds(status));
     json_number(j, "session", status_shown(status, STATUS_writes_session));
     status_json_str(j, "account", status, STATUS_writes_account);
@@ -156,10 +156,10 @@ static void status_print_json(struct buf *b, const struct report *r)
     status_json_part(&j, "members", "members_error", &r->members);
     if (status_shown(status, STATUS_source)[0]) {
         json_open(&j, "source", '{');
-        status_source_json(&j, status, NULL);
+        status_source_json(&j, status, nullptr);
         json_close(&j, '}');
     } else {
-        json_str(&j, "source", NULL);
+        json_str(&j, "source", nullptr);
     }
     status_json_archive(&j, status);
     status_json_backups(&j, status);
@@ -201,11 +201,11 @@ void status_begin_check(struct buf *out, enum status_check state)
 static enum status_check status_print_check(struct buf *out, const struct report *r)
 {
     enum status_check state = status_judge(r->status,
-                                           r->problems.em.text[0] ? NULL : &r->problems.rows);
+                                           r->problems.em.text[0] ? nullptr : &r->problems.rows);
     status_begin_check(out, state);
     headline_put_writes(out, r->status);
     buf_str(out, "; ");
-    headline_put(out, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
+    headline_put(out, r->status, r->problems.em.text[0] ? nullptr : &r->problems.rows);
     if (r->problems.em.text[0]) {
         out_text(out, "  the problems are unknown: ", r->problems.em.text, "\n");
     }

@@ -17,7 +17,7 @@ void status_json_str(struct json *j, const char *key, const struct result *statu
                      enum status_variable variable)
 {
     const char *value = status_shown(status, variable);
-    json_str(j, key, value[0] ? value : NULL);
+    json_str(j, key, value[0] ? value : nullptr);
 }
 
 /* The columns of SHOW REPLICA STATUS that are shown, with their names on newer and older
@@ -75,13 +75,13 @@ static void source_put_settings(const struct lines *l)
         source_line(l, "timeout", "none: commits wait for an ACK");
     } else {
         snprintf(text, sizeof text, "%s s; then commits return without an ACK", timeout);
-        source_line(l, "timeout", timeout[0] ? text : NULL);
+        source_line(l, "timeout", timeout[0] ? text : nullptr);
     }
     source_line(l, "without ACK", VALUE(source_no_tx));
     snprintf(text, sizeof text, "%s critical, %s warn, %s unknown, %s ok",
              VALUE(source_checks_critical), VALUE(source_checks_warn), VALUE(source_checks_unknown),
              VALUE(source_checks_ok));
-    source_line(l, "settings", VALUE(source_checks_ok)[0] ? text : NULL);
+    source_line(l, "settings", VALUE(source_checks_ok)[0] ? text : nullptr);
     source_line(l, "copy",
                 value_is_yes(VALUE(source_encrypted))
                     ? "event for event (the source's files are encrypted, and arrive decrypted)"
@@ -100,7 +100,7 @@ static void source_put_changes(const struct lines *l)
     snprintf(text, sizeof text, "%s, %s from %s to %s at %s: %s", VALUE(change_number),
              VALUE(change_kind), VALUE(change_from), VALUE(change_to), VALUE(change_since),
              VALUE(change_step));
-    source_line(l, "last change", VALUE(change_number)[0] ? text : NULL);
+    source_line(l, "last change", VALUE(change_number)[0] ? text : nullptr);
 }
 
 void status_source_text(struct buf *b, unsigned indent, const struct result *status,
@@ -112,7 +112,7 @@ void status_source_text(struct buf *b, unsigned indent, const struct result *sta
     source_line(l, "last error", VALUE(source_error));
     source_line(l, "semi-sync", VALUE(source_semi_sync));
     const char *waits = VALUE(source_status);
-    source_line(l, "waits for ACK", !waits[0] ? NULL : value_is_yes(waits) ? "yes" : "no");
+    source_line(l, "waits for ACK", !waits[0] ? nullptr : value_is_yes(waits) ? "yes" : "no");
     source_put_settings(l);
     source_put_changes(l);
     source_line(l, "received", VALUE(received_position));
@@ -142,7 +142,7 @@ static void source_json_bool(struct json *j, const char *key, const char *value)
     if (value[0]) {
         json_bool(j, key, value_is_yes(value));
     } else {
-        json_str(j, key, NULL);
+        json_str(j, key, nullptr);
     }
 }
 
@@ -157,9 +157,9 @@ static void source_json_settings(struct json *j, const struct result *status)
     const char *timeout = status_shown(status, STATUS_source_timeout);
     bool never = !strcmp(timeout, STATUS_TIMEOUT_NEVER);
     source_json_bool(j, "times_out", !timeout[0] ? "" : never ? "no" : "yes");
-    json_number(j, "timeout_seconds", never ? NULL : timeout);
+    json_number(j, "timeout_seconds", never ? nullptr : timeout);
     if (!status_shown(status, STATUS_source_checks_ok)[0]) {
-        json_str(j, "checks", NULL);
+        json_str(j, "checks", nullptr);
         return;
     }
     json_open(j, "checks", '{');
@@ -181,11 +181,11 @@ static void source_json_changes(struct json *j, const struct result *status)
     STRING("next_action", next_action);
     NUMBER("next_action_seconds", next_action_seconds);
     const char *durability = status_shown(status, STATUS_source_durability);
-    json_str(j, "durability", durability[0] ? sync_state_shown(durability) : NULL);
+    json_str(j, "durability", durability[0] ? sync_state_shown(durability) : nullptr);
     STRING("durability_reason", durability_reason);
     STRING("way_back", durability_way_back);
     if (!status_shown(status, STATUS_change_number)[0]) {
-        json_str(j, "change", NULL);
+        json_str(j, "change", nullptr);
         return;
     }
     json_open(j, "change", '{');
@@ -219,7 +219,7 @@ void status_source_json(struct json *j, const struct result *status, const struc
         if (COLUMNS[i].is_number) {
             json_number(j, COLUMNS[i].key, value);
         } else {
-            json_str(j, COLUMNS[i].key, value && value[0] ? value : NULL);
+            json_str(j, COLUMNS[i].key, value && value[0] ? value : nullptr);
         }
     }
 }

@@ -146,7 +146,7 @@ static void put_recent_change(struct buf *b, const struct result *status)
     int step = state_name_find(SOURCE_CHANGE_STEP_NAMES, SOURCE_CHANGE_STEPS, VALUE(change_step));
     bool has_ended = step == SOURCE_CHANGE_DONE || step == SOURCE_CHANGE_UNDONE;
     char oldest[TIME_SIZE];
-    time_t limit = time(NULL) - RECENT_S;
+    time_t limit = time(nullptr) - RECENT_S;
     struct tm tm;
     strftime(oldest, sizeof oldest, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&limit, &tm));
     if (VALUE(change_number)[0] && (!has_ended || strcmp(VALUE(change_since), oldest) >= 0)) {
@@ -229,7 +229,7 @@ static void describe_source(const struct report *r, size_t row, struct table_lin
 /* Returns the resource that a member reports as saturated, or "" if there is none. */
 static const char *saturation_of(const struct result *members, const char *id)
 {
-    const char *resource = NULL;
+    const char *resource = nullptr;
     for (size_t i = 0; i < members->nrows && !resource; i++) {
         if (!strcmp(rows_text(members, i, MEMBER_Id), id)) {
             resource = rows_optional(members, i, MEMBER_Saturated);
@@ -278,7 +278,7 @@ static bool describe_replica(const struct report *r, size_t row, struct table_li
         topology_describe_verification(&r->topology.rows, row, cell, CELL_SIZE);
         if (seconds[0]) {
             snprintf(cell + strlen(cell), CELL_SIZE - strlen(cell), " (takes %s)",
-                     units_duration_text(strtoull(seconds, NULL, 10)).text);
+                     units_duration_text(strtoull(seconds, nullptr, 10)).text);
         }
     }
     return is_known || strcmp(ITEM(TOPOLOGY_State), REPLICA_STATUS_NAMES[REPLICA_IS_GONE]) != 0;
@@ -315,7 +315,7 @@ void status_print_summary(struct buf *b, const struct report *r)
 {
     headline_put_writes(b, r->status);
     buf_str(b, "\n");
-    headline_put(b, r->status, r->problems.em.text[0] ? NULL : &r->problems.rows);
+    headline_put(b, r->status, r->problems.em.text[0] ? nullptr : &r->problems.rows);
     put_mode_and_failover(b, r->status);
     put_recent_change(b, r->status);
     put_survival_and_archive(b, r->status);
@@ -372,7 +372,7 @@ void status_print_details(struct buf *b, const struct report *r)
     }
     buf_str(b, "\nSource:\n");
     if (status_shown(r->status, STATUS_source)[0]) {
-        status_source_text(b, 2, r->status, NULL);
+        status_source_text(b, 2, r->status, nullptr);
     } else {
         buf_str(b, "  none is set\n");
     }

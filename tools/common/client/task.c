@@ -58,7 +58,7 @@ static void *task_run(void *arg)
     current->work(current->arg);
     current->has_ended = true;
     task_step_aside();
-    return NULL;
+    return nullptr;
 }
 
 struct task *task_start(void (*work)(void *arg), void *arg)
@@ -69,7 +69,7 @@ struct task *task_start(void (*work)(void *arg), void *arg)
     sigset_t all, before;
     if (task->wakeup < 0) {
         mem_free(task);
-        return NULL;
+        return nullptr;
     }
     if (!takes_turns) {
         takes_turns = true;
@@ -80,12 +80,12 @@ struct task *task_start(void (*work)(void *arg), void *arg)
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int rv = pthread_create(&task->thread, &attributes, task_run, task);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
     pthread_attr_destroy(&attributes);
     if (rv) {
         close(task->wakeup);
         mem_free(task);
-        return NULL;
+        return nullptr;
     }
     return task;
 }
@@ -109,7 +109,7 @@ bool task_is_cancelled(void)
 void task_join(struct task *task)
 {
     task_step_aside();
-    pthread_join(task->thread, NULL);
+    pthread_join(task->thread, nullptr);
     task_resume();
     close(task->wakeup);
     mem_free(task);

@@ -115,7 +115,7 @@ void topology_describe_verification(const struct result *rows, size_t row, char 
         snprintf(text, size, percent[0] ? "%s%% so far" : "no%s", percent);
         break;
     case MATCH_VERIFIED:
-        snprintf(text, size, "%s ago", units_duration_text(strtoull(ago, NULL, 10)).text);
+        snprintf(text, size, "%s ago", units_duration_text(strtoull(ago, nullptr, 10)).text);
         break;
     case MATCH_WAIVED: snprintf(text, size, "differs (waived)"); break;
     default: snprintf(text, size, "%s", match);
@@ -126,7 +126,7 @@ void topology_describe_verification(const struct result *rows, size_t row, char 
 
 static void topology_json_text(struct json *j, const char *key, const char *text)
 {
-    json_str(j, key, text[0] ? text : NULL);
+    json_str(j, key, text[0] ? text : nullptr);
 }
 
 void topology_json_number(struct json *j, const char *key, bool known, uint64_t number)
@@ -134,7 +134,7 @@ void topology_json_number(struct json *j, const char *key, bool known, uint64_t 
     if (known) {
         json_u64(j, key, number);
     } else {
-        json_str(j, key, NULL);
+        json_str(j, key, nullptr);
     }
 }
 
@@ -178,7 +178,7 @@ static void topology_json_list(struct json *j, const char *key, const struct top
     json_open(j, key, '[');
     for (size_t i = 0; i < t->n; i++) {
         if (t->items[i].kind == kind) {
-            topology_json_item(j, NULL, &t->items[i]);
+            topology_json_item(j, nullptr, &t->items[i]);
         }
     }
     json_close(j, ']');
@@ -190,7 +190,7 @@ void topology_put_json(const struct topology *t, struct buf *out)
     if (t->n && t->items[0].kind == TOPOLOGY_SOURCE) {
         topology_json_item(&j, "source", &t->items[0]);
     } else {
-        json_str(&j, "source", NULL);
+        json_str(&j, "source", nullptr);
     }
     topology_json_list(&j, "nodes", t, TOPOLOGY_NODE);
     topology_json_list(&j, "replicas", t, TOPOLOGY_REPLICA);

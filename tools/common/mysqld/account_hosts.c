@@ -24,10 +24,10 @@ bool account_hosts_add(struct run *r, struct buf *hosts, const char *host)
 
 static bool host_resolve(const char *name, char ip[ACCOUNT_HOST_SIZE])
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
-    bool is_known = !getaddrinfo(name, NULL, &hints, &found) &&
-                    !getnameinfo(found->ai_addr, found->ai_addrlen, ip, ACCOUNT_HOST_SIZE, NULL, 0,
-                                 NI_NUMERICHOST);
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = nullptr;
+    bool is_known = !getaddrinfo(name, nullptr, &hints, &found) &&
+                    !getnameinfo(found->ai_addr, found->ai_addrlen, ip, ACCOUNT_HOST_SIZE, nullptr,
+                                 0, NI_NUMERICHOST);
     if (found) {
         freeaddrinfo(found);
     }
@@ -48,7 +48,7 @@ void account_hosts_find(struct run *r, const struct server *s, struct buf *hosts
     bool is_local = host_resolve(s->addr.host, ip) && env_host_is_loopback(ip);
     run_sql(r, "SHOW CLUSTER MEMBERS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (!env_addr_parse(rows_text(&r->rows, i, MEMBER_Address), PORT_CLIENTS, &addr, NULL) &&
+        if (!env_addr_parse(rows_text(&r->rows, i, MEMBER_Address), PORT_CLIENTS, &addr, nullptr) &&
             host_resolve(addr.host, ip) && (is_local || !env_host_is_loopback(ip))) {
             account_hosts_add(r, hosts, ip);
         }

@@ -9,7 +9,7 @@ bool appliers_are_stalled(struct run *r, struct server *s, struct applier_stall 
         server_value(
             r, s,
             "SELECT CRC32(@@GLOBAL.gtid_executed) + 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding transaction%%' LIMIT 1"),
-        NULL, 10);
+        nullptr, 10);
     if (!gtids || gtids != stall->gtids) {
         *stall = (struct applier_stall){gtids, clock_seconds()};
     }
@@ -29,7 +29,7 @@ const char *appliers_read_error(struct run *r, struct server *s)
             : server_value(
                   r, s,
                   "SELECT MAX(LAST_ERROR_MESSAGE) FROM performance_schema.replication_applier_status_by_worker");
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     if (why[0]) {
         server_set_apply_error(s, why);
     }

@@ -50,8 +50,8 @@ bool backup_sessions_end(struct run *r, struct server *s)
         run_step(r, "Cancel the backup of %s", s->name);
     }
     for (size_t i = 0; i < sessions.nrows; i++) {
-        server_change(r, s, "KILL %llu", strtoull(run_cell_in(r, &sessions, i, "ID"), NULL, 10));
-        run_recover(r, attempt, NULL); /* it has just ended */
+        server_change(r, s, "KILL %llu", strtoull(run_cell_in(r, &sessions, i, "ID"), nullptr, 10));
+        run_recover(r, attempt, nullptr); /* it has just ended */
     }
     return sessions.nrows;
 }

@@ -41,7 +41,7 @@ bool barrier_plugin_is_missing(struct run *r, struct server *s)
                     "/* only a test */ INSTALL PLUGIN holdfast_test SONAME '" BARRIER_PLUGIN_FILE
                     "'") &&
         r->failure.number == CANNOT_OPEN_LIBRARY;
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     return is_missing;
 }
 

@@ -162,7 +162,7 @@ static bool channel_is_damaged(struct run *r, struct server *s)
         return false;
     }
     if (s->conn && r->failure.number) { /* the account may lack the privilege */
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     if (server_ask(r, s, "START %s IO_THREAD", s->dialect.replica)) {
         s->channel_opens = server_ask(r, s, "STOP %s IO_THREAD", s->dialect.replica);
@@ -173,7 +173,7 @@ static bool channel_is_damaged(struct run *r, struct server *s)
                       e == APPLIER_METADATA_INIT;
     s->channel_opens = e == NOT_CONFIGURED;
     if (is_damaged || s->channel_opens) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     return is_damaged;
 }
@@ -260,7 +260,7 @@ bool channel_reset_if_damaged(struct run *r, struct server *s)
         s->channel_opens = server_change(r, s, "RESET %s", s->dialect.replica);
         s->apply_failed = s->receives = false;
         gtid_set_free(s->received);
-        s->received = NULL;
+        s->received = nullptr;
     }
     if (s->delay && (is_damaged || has_lost_delay)) {
         if (s->receives || s->applies) {
@@ -305,7 +305,7 @@ static void channel_restart(struct run *r, struct server *s, const char *sql, co
         server_change_secret(r, s, sql, shown);
     }
     struct failure failure = r->failure;
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     /* A source change ends our connection when it takes the server. Then the server is its own. */
     if (s->conn || (server_reconnect(r, s) && !server_is_claimed(r, s))) {
         server_change(r, s, "START %s%s", s->dialect.replica, thread);
@@ -314,12 +314,12 @@ static void channel_restart(struct run *r, struct server *s, const char *sql, co
     r->failure = run_ok(r) ? failure : r->failure;
     s->extra_time = 0;
     r->must_finish = false;
-    sigprocmask(SIG_SETMASK, &before, NULL);
+    sigprocmask(SIG_SETMASK, &before, nullptr);
 }
 
 void channel_restart_receiver(struct run *r, struct server *s, const char *options)
 {
-    LOCAL_STR(sql) = options ? mem_printf("%s %s", s->dialect.change_source, options) : NULL;
+    LOCAL_STR(sql) = options ? mem_printf("%s %s", s->dialect.change_source, options) : nullptr;
     channel_restart(r, s, sql, sql);
 }
 

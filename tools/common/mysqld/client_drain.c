@@ -142,7 +142,7 @@ bool client_drain_stop_writes(struct run *r, struct server *s)
 {
     s->unblock = drain_kill_blockers;
     read_only_stop_all_writes(r, s);
-    s->unblock = NULL;
+    s->unblock = nullptr;
     return run_ok(r);
 }
 

@@ -36,7 +36,7 @@ const char *demotion_obstacle(struct run *r, struct server *s)
     struct known_server k;
     if (policy.mode != MODE_MANAGED || !known_server_read(r, s->server_id, &k) ||
         !(k.status.replaced_by || k.demotion_pending)) {
-        return NULL;
+        return nullptr;
     }
     return clauses[decide_offline(&policy, k.hook_is_pending, demotion_has_prepared_xa(r, s))];
 }

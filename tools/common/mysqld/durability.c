@@ -39,7 +39,7 @@ static void durability_put_wrong_values(struct run *r, struct server *s, const c
 void durability_put_skipped_syncs(struct run *r, struct server *s, struct buf *faults)
 {
     static const struct required_value variables[] = {
-        {"sync_binlog", "1"}, {"innodb_flush_log_at_trx_commit", "1"}, {NULL, NULL}};
+        {"sync_binlog", "1"}, {"innodb_flush_log_at_trx_commit", "1"}, {nullptr, nullptr}};
     durability_put_wrong_values(r, s, "VARIABLES", variables, faults);
 }
 
@@ -50,8 +50,9 @@ void durability_put_recovery_faults(struct run *r, struct server *s, struct buf 
                                                       {"binlog_order_commits", "ON"},
                                                       {"binlog_encryption", "OFF"},
                                                       {"innodb_force_recovery", "0"},
-                                                      {NULL, NULL}};
-    static const struct required_value status[] = {{"Innodb_redo_log_enabled", "ON"}, {NULL, NULL}};
+                                                      {nullptr, nullptr}};
+    static const struct required_value status[] = {{"Innodb_redo_log_enabled", "ON"},
+                                                   {nullptr, nullptr}};
     LOCAL_BUF(skipping, RUN_TEXT_MAX);
     durability_put_wrong_values(r, s, "VARIABLES", variables, faults);
     durability_put_wrong_values(r, s, "STATUS", status, faults);

@@ -116,7 +116,7 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
         "@master_heartbeat_period = 1000000000, @source_heartbeat_period = 1000000000",
         &answer, em);
     rv = rv ? rv : conn_query(conn, "SELECT @master_binlog_checksum", &answer, em);
-    const char *checksum = rv ? NULL : result_value(&answer, 0, 0, NULL);
+    const char *checksum = rv ? nullptr : result_value(&answer, 0, 0, nullptr);
     event_format_init(&g->format, g->s->dialect.flavour,
                       checksum && !strcasecmp(checksum, "CRC32") ? CHECKSUM_CRC32 : CHECKSUM_NONE);
     if (!file[0]) {
@@ -141,7 +141,7 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
     struct attempt attempt = run_attempt(g->r);
     if (!rv && !server_connect(g->r, &second, g->s->name)) {
         rv = err_set(em, E_IO, "%s", g->r->failure.text);
-        run_recover(g->r, attempt, NULL);
+        run_recover(g->r, attempt, nullptr);
     }
     rv = rv ? rv : own_ask_dump(g, second.conn, file, em);
     snprintf(g->file, sizeof g->file, "%s", file);
@@ -180,7 +180,7 @@ static int own_ask(struct reading *g, const char *sql, struct result *answer, st
     struct attempt attempt = run_attempt(g->r);
     if (!rv && !server_ask(g->r, g->s, "%s", sql)) {
         rv = err_set(em, E_IO, "%s", g->r->failure.text);
-        run_recover(g->r, attempt, NULL);
+        run_recover(g->r, attempt, nullptr);
     }
     if (!rv) {
         struct result unused = *answer;
@@ -271,7 +271,8 @@ struct gtid_set *errant_local_gtids(const struct server *s)
     struct gtid_set *own = s->dialect.has_gtid_sets ? server_own_gtids(s)
                                                     : gtid_set_new(s->dialect.flavour);
     (void)gtid_set_intersect(own, s->has);
-    for (size_t at = 0; s->dialect.has_gtid_domains && gtid_set_next(s->has, &at, &gtid, NULL);) {
+    for (size_t at = 0;
+         s->dialect.has_gtid_domains && gtid_set_next(s->has, &at, &gtid, nullptr);) {
         if (gtid.server == s->server_id) {
             (void)gtid_set_add(own, &gtid);
         }
@@ -326,7 +327,7 @@ enum errant_kind errant_classify(struct run *r, struct server *s, const struct g
 {
     struct errmsg em = {""};
     struct judgement j = {.why = why};
-    LOCAL_GTIDS(known) = run_ok(r) ? gtid_set_copy(r->held) : NULL;
+    LOCAL_GTIDS(known) = run_ok(r) ? gtid_set_copy(r->held) : nullptr;
     int rv = known && accepted ? gtid_set_union(known, accepted) : 0;
     rv = rv ? err_set(&em, rv, "its GTIDs cannot be compared: %s", err_text(rv))
             : errant_read(r, s, own, known, ERRANT_READ_S, own_judge_event, &j, &em);
@@ -353,7 +354,7 @@ struct gtid_set *errant_next_to_fill(const struct run *r, const struct server *s
     gtid_set_cut(next, 1);
     if (!gtid_set_subset(own, local) || known_server_with_same_uuid(r, s) ||
         !gtid_set_pick(next, &first)) {
-        return NULL;
+        return nullptr;
     }
     uint64_t n = gtid_set_count(next);
     first.gno -= n - 1;
@@ -365,7 +366,7 @@ struct gtid_set *errant_next_to_fill(const struct run *r, const struct server *s
     size_t allowed = before ? before : gtid_set_intervals(r->held) < FILL_INTERVALS_MAX;
     return !gtid_set_union(local, next) && gtid_set_intervals(local) <= allowed
                ? gtid_set_copy(next)
-               : NULL;
+               : nullptr;
 }
 
 void errant_put_fill(const struct gtid_set *gtids, struct buf *sql)

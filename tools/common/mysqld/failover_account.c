@@ -64,10 +64,10 @@ bool failover_account_put_ungrantable(struct run *r, struct server *s, struct bu
         return false;
     }
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        const char *grant = result_value(&r->rows, i, 0, NULL);
+        const char *grant = result_value(&r->rows, i, 0, nullptr);
         may_grant |= grant && strstr(grant, " ON *.* TO ") && strstr(grant, "GRANT OPTION");
     }
-    privileges_put_missing(s, may_grant ? &r->rows : NULL, NEEDED_BY_LEADER, lines);
+    privileges_put_missing(s, may_grant ? &r->rows : nullptr, NEEDED_BY_LEADER, lines);
     buf_str(lines, privileges_have(&r->rows, "CREATE USER") ? "" : "CREATE USER ON *.*\n");
     return lines->len;
 }
@@ -91,7 +91,7 @@ static bool server_is_named(struct server_list named, const char *address)
     struct env_addr addr;
     char name[SERVER_NAME_SIZE] = "";
     for (size_t i = 0; i < named.n && strcmp(name, address) != 0; i++) {
-        if (!env_addr_parse(named.addresses[i], SERVER_PORT, &addr, NULL)) {
+        if (!env_addr_parse(named.addresses[i], SERVER_PORT, &addr, nullptr)) {
             env_addr_format(&addr, name, sizeof name);
         }
     }
@@ -104,7 +104,7 @@ static void check_is_expected(struct run *r, const struct server *s, bool is_nam
 {
     bool is_source = !strcmp(s->name, run_status(r, STATUS_source));
     uint32_t expected = is_source
-                            ? (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10)
+                            ? (uint32_t)strtoul(run_status(r, STATUS_source_server_id), nullptr, 10)
                             : 0;
     for (size_t i = 0; !is_source && !is_named && i < known_servers_count(r); i++) {
         if (!strcmp(r->servers[i].address, s->name) && expected != s->server_id) {
@@ -152,7 +152,7 @@ static void provide_at_all(struct run *r, struct server_list named, struct accou
             r->failure.name != ERROR_interrupted &&
             strcmp(address, rows_find(&r->status, "", STATUS_NAMES[STATUS_source])) != 0) {
             buf_printf(failures, "\n%s", r->failure.text);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
     }
 }
@@ -352,7 +352,7 @@ static void replicas_rotate(struct run *r, struct buf *failures)
             continue;
         }
         struct known_server k =
-            known_server_find(r, (uint32_t)strtoul(strchr(user, '_') + 1, NULL, 10));
+            known_server_find(r, (uint32_t)strtoul(strchr(user, '_') + 1, nullptr, 10));
         struct attempt attempt = run_attempt(r);
         if (!k.address[0]) {
             report_warn(MSG_ACCOUNT_OF_UNKNOWN, user, user);
@@ -362,7 +362,7 @@ static void replicas_rotate(struct run *r, struct buf *failures)
         if (!run_ok(r) && r->failure.name != ERROR_interrupted) {
             buf_printf(failures, "\n%s keeps the password of %s: %s", k.address, user,
                        r->failure.text);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
     }
 }
@@ -394,7 +394,7 @@ void rotate_accounts(struct run *r)
                                   .renews = true});
     if (r->failure.name == ERROR_accounts_remain) {
         buf_printf(&failures, "\n%s", r->failure.text);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     replicas_rotate(r, &failures); /* only now, because an old failover account could read them */
     if (failures.len) {
@@ -426,8 +426,8 @@ static void account_take_existing(struct run *r)
     bool had_own = is_made_by_holdfast(run_status(r, STATUS_failover_user));
     run_check_no_change(r);
     server_open(r, &source, run_status(r, STATUS_source));
-    existing_check_server(r, source.name, NULL);
-    known_candidates_each(r, (struct server_list){.n = 0}, existing_check_server, NULL);
+    existing_check_server(r, source.name, nullptr);
+    known_candidates_each(r, (struct server_list){.n = 0}, existing_check_server, nullptr);
     sql_literal(&sql, "ALTER FAILOVER ACCOUNT ", run_db_user(r));
     LOCAL_STR(shown) = mem_printf("%s IDENTIFIED BY '...'", buf_cstr(&sql));
     sql_literal(&sql, " IDENTIFIED BY ", r->password);

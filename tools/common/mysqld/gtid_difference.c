@@ -29,7 +29,7 @@ static void difference_remove_unlogged(const struct run *r, const struct gtid_se
                                        struct difference *d)
 {
     struct gtid held, applied;
-    for (size_t at = 0; position && gtid_set_next(r->held, &at, &held, NULL);) {
+    for (size_t at = 0; position && gtid_set_next(r->held, &at, &held, nullptr);) {
         if (d->server->channels && gtid_set_newest(position, held.domain, &applied) &&
             gtid_set_contains(r->held, &applied)) {
             const struct gtid *has = held.gno <= applied.gno ? &held : &applied;
@@ -50,7 +50,7 @@ struct difference difference_of(struct run *r, struct server *s)
     bool may_be_newer = within && s->running && run_source_phase(r) == SOURCE_STREAMING;
     const struct gtid_set *position = may_be_newer ? within : s->applied;
     d.lacking = gtid_lacking(r->held, s->has, position);
-    d.errant = gtid_lacking(s->has, r->held, NULL);
+    d.errant = gtid_lacking(s->has, r->held, nullptr);
     /* MariaDB: count the missing transactions from the last sequence number that both sides have,
      * not from that of an errant transaction */
     d.common = gtid_set_copy(s->has);
@@ -68,7 +68,7 @@ void difference_free(struct difference *d)
     gtid_set_free(d->lacking);
     gtid_set_free(d->errant);
     gtid_set_free(d->common);
-    d->lacking = d->errant = d->common = NULL;
+    d->lacking = d->errant = d->common = nullptr;
 }
 
 /* ---- as text, and as JSON ---- */
@@ -126,6 +126,6 @@ void difference_put_json(struct run *r, const struct difference *d)
     difference_json_set(j, "missing", d->lacking, d->common);
     json_u64(j, "errant", d->n_errant);
     difference_json_set(j, "errant_gtids", d->errant, r->held);
-    json_str(j, "source", d->server->channels ? d->server->source : NULL);
-    json_str(j, "doubt", d->doubt[0] ? d->doubt : NULL);
+    json_str(j, "source", d->server->channels ? d->server->source : nullptr);
+    json_str(j, "doubt", d->doubt[0] ? d->doubt : nullptr);
 }

@@ -69,7 +69,7 @@ struct gtid_set *missing_rows_imported(struct run *r)
 {
     struct gtid_set *imported = gtid_set_new(FLAVOUR_MYSQL);
     const char *text = run_status(r, STATUS_gtid_imported);
-    if (gtid_set_parse(imported, text, strlen(text), NULL)) {
+    if (gtid_set_parse(imported, text, strlen(text), nullptr)) {
         run_fail_version(r, "gtid_imported");
     }
     return imported;

@@ -81,9 +81,9 @@ void option_file_advise_source(struct run *r, struct server *s)
         const char *plugin = s->plugin;
         s->plugin = plugin ? plugin : s->dialect.semi_sync_plugin; /* a promotion installs it */
         struct semi_sync_settings settings =
-            semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), NULL, 10));
+            semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), nullptr, 10));
         s->plugin = plugin;
-        option_file_say_protection(r, s, &settings, NULL);
+        option_file_say_protection(r, s, &settings, nullptr);
     }
 }
 

@@ -9,7 +9,7 @@ static struct gtid_set *own_id_compared(const struct run *r, const struct server
 {
     struct known_server k = known_server_find(r, s->server_id);
     struct gtid_set *compared = gtid_set_new(FLAVOUR_MARIADB);
-    (void)gtid_set_parse(compared, k.compared, strlen(k.compared), NULL);
+    (void)gtid_set_parse(compared, k.compared, strlen(k.compared), nullptr);
     return compared;
 }
 
@@ -44,7 +44,7 @@ static enum own_id_gap own_id_worst_gap(const struct run *r, const struct server
 {
     enum own_id_gap worst = OWN_ID_COMPLETE;
     struct gtid held;
-    for (size_t at = 0; gtid_set_next(r->held, &at, &held, NULL);) {
+    for (size_t at = 0; gtid_set_next(r->held, &at, &held, nullptr);) {
         enum own_id_gap gap = held.server == s->server_id ? own_id_gap_at(r, s, &held)
                                                           : OWN_ID_COMPLETE;
         worst = gap > worst ? gap : worst;
@@ -99,7 +99,7 @@ void own_id_accept(struct run *r, struct server *s)
     LOCAL_GTIDS(compared) = own_id_compared(r, s);
     LOCAL_BUF(text, RUN_TEXT_MAX);
     struct gtid held;
-    for (size_t at = 0; gtid_set_next(r->held, &at, &held, NULL);) {
+    for (size_t at = 0; gtid_set_next(r->held, &at, &held, nullptr);) {
         if (held.server == s->server_id && !gtid_set_contains(compared, &held)) {
             (void)gtid_set_add(compared, &held);
         }

@@ -38,9 +38,9 @@ bool privileges_need(struct run *r, struct server *s, const char *const *names)
 
 bool privileges_need_to_see(struct run *r, struct server *s, bool definitions)
 {
-    static const char *const for_tables[] = {"SELECT", NULL}, *const for_all[] = {
-                                                                  "SELECT", "SHOW VIEW", "TRIGGER",
-                                                                  "EVENT", NULL};
+    static const char *const for_tables[] = {"SELECT", nullptr}, *const for_all[] = {
+                                                                     "SELECT", "SHOW VIEW",
+                                                                     "TRIGGER", "EVENT", nullptr};
     if (run_ok(r) && !privileges_need(r, s, definitions ? for_all : for_tables)) {
         run_explain(r, "To see all %s, it needs %s ON *.*",
                     definitions ? "tables and definitions" : "tables",

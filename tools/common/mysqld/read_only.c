@@ -85,7 +85,7 @@ static bool kill_with(struct run *r, struct server *s, const char *statement,
             struct attempt attempt = run_attempt(r);
             if (!server_await_queued(r, s) && s->conn) {
                 bool has_left = r->failure.number == ER_NO_SUCH_THREAD;
-                run_recover(r, attempt, has_left ? NULL : "cannot end a session");
+                run_recover(r, attempt, has_left ? nullptr : "cannot end a session");
             }
         }
     }
@@ -159,7 +159,7 @@ bool read_only_unblock_applier(struct run *r, struct server *s)
     if (killed[0]) {
         report_warn(MSG_SESSION_IGNORES_KILL, killed, s->name);
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     server_ask(r, s, OTHER_ACCOUNTS);
     return read_only_kill_listed(r, s, "client, because the applier waits for a lock");
 }
@@ -285,8 +285,8 @@ bool read_only_take_offline(struct run *r, struct server *s)
     if (s->dialect.has_offline_mode) {
         return server_change(r, s, "SET GLOBAL offline_mode = ON");
     }
-    unsigned long limit = strtoul(server_value(r, s, "SELECT @@GLOBAL.max_user_connections"), NULL,
-                                  10);
+    unsigned long limit = strtoul(server_value(r, s, "SELECT @@GLOBAL.max_user_connections"),
+                                  nullptr, 10);
     known_server_alter(r, s->server_id, "CLOSES MAX_USER_CONNECTIONS %lu", limit);
     struct attempt attempt = run_attempt(r);
     if (!server_change(r, s, "SET GLOBAL max_user_connections = -1") && s->conn) {

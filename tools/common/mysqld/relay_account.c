@@ -20,7 +20,8 @@
 /* Appends a line of SHOW GRANTS for another grantee. Returns false for any other kind of line. */
 static bool relay_account_put_grant(const char *line, const char *grantee, struct buf *sql)
 {
-    const char *word = strncmp(line, "REVOKE ", strlen("REVOKE ")) ? " TO " : " FROM ", *end = NULL;
+    const char *word = strncmp(line, "REVOKE ", strlen("REVOKE ")) ? " TO " : " FROM ",
+               *end = nullptr;
     for (const char *at = line; (at = strstr(at, word)); at++) {
         end = at;
     }
@@ -59,7 +60,7 @@ static void relay_account_refuse(struct run *r, struct server *s, const char *ac
         }
         run_explain(r, "  CREATE USER %s IDENTIFIED BY 'PASSWORD';", buf_cstr(&name));
         for (size_t i = 0; i < grants.nrows; i++, buf_reset(&sql)) {
-            const char *line = result_value(&grants, i, 0, NULL);
+            const char *line = result_value(&grants, i, 0, nullptr);
             if (line && relay_account_put_grant(line, buf_cstr(&name), &sql)) {
                 run_explain(r, "  %s", buf_cstr(&sql));
             }
@@ -97,8 +98,8 @@ static void relay_account_refuse_twin(struct run *r, const char *address)
     if (server_connect(r, &source, address)) {
         relay_account_put_open(r, &source, buf_cstr(&name), &twins);
     }
-    r->options.user = NULL;
-    run_recover(r, attempt, NULL); /* only a node may log in with it; the leader checks again */
+    r->options.user = nullptr;
+    run_recover(r, attempt, nullptr); /* only a node may log in with it; the leader checks again */
     if (twins.len) {
         run_fail(r, ERROR_account_unrestricted, MSG_TWIN, buf_cstr(&twins), buf_cstr(&twins));
     }

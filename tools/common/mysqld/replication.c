@@ -48,7 +48,7 @@ bool replica_find_node(struct run *r, const struct server *s, const struct env_a
         *node = *usual;
     } else {
         known = !env_addr_parse(via ? via : run_status(r, STATUS_address), PORT_CLIENTS, node,
-                                NULL);
+                                nullptr);
     }
     if (!known || node->is_path ||
         (!via && env_host_is_loopback(node->host) && !env_host_is_loopback(s->addr.host))) {
@@ -73,7 +73,7 @@ struct gtid_set *replica_purged_on_nodes(struct run *r)
     struct gtid_set *purged = gtid_set_new(gtid_set_flavour(r->held));
     run_sql(r, "SHOW PURGED GTIDS");
     const char *text = rows_text(&r->rows, 0, PURGED_Gtids);
-    if (gtid_set_parse(purged, text, strlen(text), NULL)) {
+    if (gtid_set_parse(purged, text, strlen(text), nullptr)) {
         run_fail_version(r, "Gtids");
     }
     return purged;
@@ -197,7 +197,7 @@ static bool replica_check_position_is_clear(struct run *r, const struct server *
                                  !(has_domain && applied.server == s->server_id);
         if (newest && is_ahead && !has_written_since) {
             LOCAL_BUF(sql, RUN_TEXT_MAX);
-            replica_put_position(s, NULL, &sql);
+            replica_put_position(s, nullptr, &sql);
             return run_fail(r, ERROR_position_unknown, MSG_BINLOG_AHEAD_OF_POSITION, s->name,
                             buf_cstr(&sql));
         }
@@ -211,11 +211,11 @@ bool replica_continue_numbers(struct run *r, struct server *s)
         return run_ok(r);
     }
     struct gtid applied, logged;
-    for (size_t at = 0; gtid_set_next(s->applied, &at, &applied, NULL);) {
+    for (size_t at = 0; gtid_set_next(s->applied, &at, &applied, nullptr);) {
         if (!gtid_set_newest(s->has, applied.domain, &logged) || logged.gno < applied.gno) {
             /* Setting the position also raises the server's counters of sequence numbers. */
             LOCAL_BUF(sql, RUN_TEXT_MAX);
-            replica_put_position(s, NULL, &sql);
+            replica_put_position(s, nullptr, &sql);
             return server_change(r, s, "%s", buf_cstr(&sql));
         }
     }
@@ -229,7 +229,7 @@ static bool replica_check_gtids_complete(struct run *r, const struct server *s)
     if (!run_ok(r) || !s->dialect.has_gtid_sets || !s->channels || s->by_gtid) {
         return run_ok(r);
     }
-    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, NULL);
+    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, s->has, nullptr);
     if (gtid_set_equal(lacking, r->held) || gtid_lacking_is_gap(lacking, s->has)) {
         run_fail(r, ERROR_would_apply_twice, MSG_OLDER_GTIDS_MISSING, s->name);
     }
@@ -255,18 +255,19 @@ static bool replica_set_source(struct run *r, struct server *s, const struct env
     } else if (s->dialect.has_gtid_domains && !s->has_lost_channel) {
         LOCAL_BUF(position, RUN_TEXT_MAX);
         replica_put_position(
-            s, known_server_find(r, s->server_id).status.replaced_by ? r->held : NULL, &position);
+            s, known_server_find(r, s->server_id).status.replaced_by ? r->held : nullptr,
+            &position);
         server_change(r, s, "%s", buf_cstr(&position));
     }
     replica_put_source(s, node, account, &sql);
-    replica_put_source(s, node, account ? &hidden : NULL, &shown);
+    replica_put_source(s, node, account ? &hidden : nullptr, &shown);
     return server_change_secret(r, s, buf_cstr(&sql), buf_cstr(&shown));
 }
 
 bool replica_point(struct run *r, struct server *s, const struct env_addr *node)
 {
     return replica_check_gtids_complete(r, s) && channel_reset_if_damaged(r, s) &&
-           replica_confirm_relay_log(r, s) && replica_set_source(r, s, node, NULL) &&
+           replica_confirm_relay_log(r, s) && replica_set_source(r, s, node, nullptr) &&
            replica_start(r, s) && channel_end_change(r, s, 0);
 }
 
@@ -322,7 +323,7 @@ static bool replica_create_account(struct run *r, struct server *on, const char 
                                    const char *password)
 {
     replica_change_account(r, on, "CREATE USER IF NOT EXISTS", user, password);
-    return replica_change_account(r, on, "GRANT REPLICATION SLAVE ON *.* TO", user, NULL);
+    return replica_change_account(r, on, "GRANT REPLICATION SLAVE ON *.* TO", user, nullptr);
 }
 
 bool replica_make_account(struct run *r, struct server *on, const char *user, const char *password)
@@ -333,7 +334,7 @@ bool replica_make_account(struct run *r, struct server *on, const char *user, co
 
 bool replica_change_password_on_nodes(struct run *r, const char *user, const char *password)
 {
-    return replica_change_account(r, NULL, "ALTER USER", user, password);
+    return replica_change_account(r, nullptr, "ALTER USER", user, password);
 }
 
 bool replica_set_password_on_nodes(struct run *r, const struct server *s, const char *user,
@@ -373,11 +374,11 @@ static bool replica_follow(struct run *r, struct server *s, bool receiver_only)
         !replica_confirm_relay_log(r, s)) {
         return false;
     }
-    replica_find_node(r, s, NULL, &node);
+    replica_find_node(r, s, nullptr, &node);
     /* A former source has no account on the nodes. That of a direct replica may exist only on the
      * dead source. */
     replica_make_password(r, password);
-    replica_create_account(r, NULL, user, password);
+    replica_create_account(r, nullptr, user, password);
     if (!r->options.via) {
         nodes_choose(r, s, &nodes, &node);
     }

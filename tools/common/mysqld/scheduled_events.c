@@ -57,7 +57,7 @@ struct event_items {
 
 static uint64_t item_of(const char *sum, bool is_enabled)
 {
-    return strtoull(sum, NULL, 36) << 1 | is_enabled;
+    return strtoull(sum, nullptr, 36) << 1 | is_enabled;
 }
 
 static int item_compare(const void *a, const void *b)
@@ -124,7 +124,7 @@ static char *events_list(struct run *r, struct server *s, size_t most,
 
 static uint64_t events_number(struct run *r, struct server *s, const char *sql)
 {
-    return strtoull(server_value(r, s, "SELECT %s", sql), NULL, 10);
+    return strtoull(server_value(r, s, "SELECT %s", sql), nullptr, 10);
 }
 
 bool events_remember(struct run *r, struct server *source)
@@ -136,7 +136,7 @@ bool events_remember(struct run *r, struct server *source)
         clock_sleep(1000);
     }
     uint64_t now = altered ? events_number(r, source, "UNIX_TIMESTAMP()") : 0;
-    LOCAL_STR(list) = events_list(r, source, SCHEDULED_EVENTS_MAX, NULL);
+    LOCAL_STR(list) = events_list(r, source, SCHEDULED_EVENTS_MAX, nullptr);
     bool scheduler = value_is_yes(server_value(r, source, "SELECT @@GLOBAL.event_scheduler"));
     if (!run_sql(r, "SHOW SOURCE EVENTS") || r->options.dry_run) {
         return run_ok(r);
@@ -173,7 +173,7 @@ static void events_change_once(struct run *r, struct server *s, char **last, con
 {
     if (!*last || strcmp(*last, sql) != 0) {
         mem_free(*last);
-        *last = server_change(r, s, "%s", sql) ? mem_str(sql) : NULL;
+        *last = server_change(r, s, "%s", sql) ? mem_str(sql) : nullptr;
     }
 }
 
@@ -181,7 +181,7 @@ static void events_reset_charset(struct run *r, struct server *s, struct event_c
 {
     server_ask(r, s, "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci");
     mem_free(context->set);
-    context->set = NULL;
+    context->set = nullptr;
 }
 
 static bool is_ascii(const char *text)
@@ -269,7 +269,7 @@ static bool events_read_again(struct run *r, struct server *s, struct event_cont
         context->table = server_ask(r, s, "SELECT 1 FROM mysql.event LIMIT 0") ? EVENT_TABLE
                                                                                : EVENT_CATALOG;
         if (s->conn) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
     }
     sql_literal(&which, "EVENT_SCHEMA = ", run_cell_in(r, events, row, "EVENT_SCHEMA"));
@@ -329,7 +329,7 @@ static void events_end_context(struct run *r, struct server *s, struct event_con
 static void events_disable(struct run *r, struct server *s, const char *which)
 {
     LOCAL_RESULT(events);
-    struct event_context context = {NULL};
+    struct event_context context = {nullptr};
     events_select(r, s, "", EVENT_CATALOG, which, &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         events_alter_one(r, s, &context, &events, i, s->dialect.disable_on_replica);
@@ -391,7 +391,7 @@ unsigned events_count_missing(struct run *r, struct server *s)
     }
     struct attempt attempt = run_attempt(r);
     LOCAL_STR(needed) = events_list_for_replica(r, s);
-    return run_recover(r, attempt, NULL) ? missing : events_count_missing_of(r, s, needed);
+    return run_recover(r, attempt, nullptr) ? missing : events_count_missing_of(r, s, needed);
 }
 
 /* The scheduler is off while the events are enabled. It stays off if it was off on the old source.
@@ -418,10 +418,10 @@ static const char *events_decide(struct run *r, const struct event_items *items,
     bool has_run = items_have(items, item_of(sum, true));
     if (value_is_yes(run_cell_in(r, events, row, "Is_newer")) ||
         has_run == items_have(items, item_of(sum, false))) {
-        return NULL;
+        return nullptr;
     }
     return !has_run                                              ? "DISABLE"
-           : value_is_yes(run_cell_in(r, events, row, "Is_due")) ? NULL
+           : value_is_yes(run_cell_in(r, events, row, "Is_due")) ? nullptr
                                                                  : "ENABLE";
 }
 
@@ -437,8 +437,8 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
     LOCAL_STR(more) = mem_printf(
         ", " EVENT_SUM " AS Sum, STATUS, ORIGINATOR = @@server_id AS Is_own, "
         "%d AND UNIX_TIMESTAMP(LAST_ALTERED) >= %llu AS Is_newer, %d AND " IS_DUE " AS Is_due",
-        is_stored, is_stored ? strtoull(list, NULL, 10) : 0, is_stored);
-    struct event_context context = {NULL};
+        is_stored, is_stored ? strtoull(list, nullptr, 10) : 0, is_stored);
+    struct event_context context = {nullptr};
     events_select(r, s, more, EVENT_CATALOG, "TRUE", &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         const char *wanted = events_decide(r, &items, &events, i);
@@ -457,7 +457,7 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
 
 bool events_restore(struct run *r, struct server *source, struct server *old)
 {
-    LOCAL_STR(list) = old ? events_list(r, old, SIZE_MAX, NULL) : events_stored_list(r);
+    LOCAL_STR(list) = old ? events_list(r, old, SIZE_MAX, nullptr) : events_stored_list(r);
     events_pause_scheduler(r, source, list);
     if (!old) {
         events_disable_due(r, source);

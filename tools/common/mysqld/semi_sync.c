@@ -62,7 +62,7 @@ bool semi_sync_install(struct run *r, struct server *s)
     server_change(r, s, "INSTALL PLUGIN %s SONAME '%s'", plugin, s->dialect.semi_sync_library);
     revert_add(r, s, "UNINSTALL PLUGIN %s", plugin);
     struct failure failure = r->failure;
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     if (has_row) {
         server_change(r, s, "SET SESSION sql_log_bin = ON");
     }
@@ -119,7 +119,7 @@ bool semi_sync_apply(struct run *r, struct server *s, const struct semi_sync_set
 bool semi_sync_switch_on(struct run *r, struct server *s, bool lasting)
 {
     semi_sync_has_plugin(r, s);
-    uint64_t give_up_after = strtoull(run_setting(r, "give_up_after"), NULL, 10);
+    uint64_t give_up_after = strtoull(run_setting(r, "give_up_after"), nullptr, 10);
     struct semi_sync_settings settings = semi_sync_protecting(s, give_up_after);
     return semi_sync_apply(r, s, &settings, lasting);
 }
@@ -141,7 +141,7 @@ bool semi_sync_switch_off(struct run *r, struct server *s)
 
 static uint64_t semi_sync_counter(struct run *r, const struct server *s, const char *ending)
 {
-    return strtoull(run_variable(r, &r->rows, s->plugin, ending), NULL, 10);
+    return strtoull(run_variable(r, &r->rows, s->plugin, ending), nullptr, 10);
 }
 
 struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
@@ -161,7 +161,7 @@ struct semi_sync_counters semi_sync_count(struct run *r, struct server *s)
 uint64_t semi_sync_acks_wanted(struct run *r, struct server *s)
 {
     server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'rpl\\_semi\\_sync\\_%%\\_count'");
-    return r->rows.nrows ? strtoull(run_cell(r, 0, "Value"), NULL, 10) : 1;
+    return r->rows.nrows ? strtoull(run_cell(r, 0, "Value"), nullptr, 10) : 1;
 }
 
 bool semi_sync_check_no_waiting(struct run *r, struct server *s)
@@ -193,7 +193,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
     while (!r->options.dry_run && run_read_status_and_gtids(r)) {
         enum source_phase phase = run_source_phase(r);
         const char *error = run_status(r, STATUS_source_error);
-        if (s->server_id == strtoul(run_status(r, STATUS_era_server_id), NULL, 10) &&
+        if (s->server_id == strtoul(run_status(r, STATUS_era_server_id), nullptr, 10) &&
             run_status_is_yes(r, STATUS_source_registered) && !gtid_brings_more(r->held, s->has)) {
             break;
         }
@@ -221,7 +221,7 @@ bool semi_sync_await_cluster(struct run *r, struct server *s)
 bool semi_sync_check_acks_not_needed(struct run *r, const struct server *s)
 {
     if (run_ok(r) && s->acknowledges && s->connected && !run_acknowledges(r) &&
-        s->source_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10) &&
+        s->source_id == strtoul(run_status(r, STATUS_source_server_id), nullptr, 10) &&
         strcmp(run_status(r, STATUS_source_status), "OFF") != 0) {
         run_fail(
             r, ERROR_not_acknowledged,

@@ -104,7 +104,7 @@ static void account_grant_failover(struct run *r, struct server *s, const char *
                                    bool is_limited)
 {
     LOCAL_BUF(lines, RUN_TEXT_MAX);
-    privileges_put_missing(s, NULL, is_limited ? NEEDED_TO_WATCH : NEEDED_BY_LEADER, &lines);
+    privileges_put_missing(s, nullptr, is_limited ? NEEDED_TO_WATCH : NEEDED_BY_LEADER, &lines);
     LOCAL_STR(missing) = mem_str(buf_cstr(&lines));
     /* The operator's account may be able to grant only the wider privilege. */
     char *narrow = strstr(missing, "SESSION_VARIABLES_ADMIN");
@@ -288,7 +288,7 @@ static void put_used_names(struct run *r, const struct server *s, const struct c
     buf_printf(names, "%s,%s,", c->users[OWN_REPLICATION], c->users[OWN_FAILOVER]);
     run_sql(r, "SHOW CREDENTIALS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (strtoul(rows_text(&r->rows, i, CREDENTIAL_Server_id), NULL, 10) == s->server_id) {
+        if (strtoul(rows_text(&r->rows, i, CREDENTIAL_Server_id), nullptr, 10) == s->server_id) {
             buf_printf(names, "%s,%s,", rows_text(&r->rows, i, CREDENTIAL_Replication_user),
                        rows_text(&r->rows, i, CREDENTIAL_Failover_user));
         }
@@ -396,7 +396,7 @@ static struct login_report members_try_stored(struct run *r, const struct server
 {
     struct login_report report = {.refusal = ""};
     for (size_t i = 0; i < OWN_ACCOUNTS; i++) {
-        members_try_login(r, s, c->users[i], NULL, &report);
+        members_try_login(r, s, c->users[i], nullptr, &report);
     }
     return report;
 }
@@ -406,7 +406,7 @@ static struct login_report members_try_stored(struct run *r, const struct server
 static bool account_expires(struct run *r, struct server *s, const char *name)
 {
     server_ask(r, s, "SHOW GLOBAL VARIABLES LIKE 'default\\_password\\_lifetime'");
-    unsigned long lifetime = strtoul(run_cell(r, 0, "Value"), NULL, 10);
+    unsigned long lifetime = strtoul(run_cell(r, 0, "Value"), nullptr, 10);
     if (s->dialect.prints_hash_in_hex) { /* a binary hash could end the text early */
         server_ask(r, s, "SET print_identified_with_as_hex = ON");
     }
@@ -423,7 +423,7 @@ static void put_account_faults(struct run *r, struct server *s, const struct cre
     struct attempt attempt = run_attempt(r);
     if (!server_ask(r, s, "SHOW GRANTS FOR %s", name) &&
         r->failure.number == ER_NONEXISTING_GRANT) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         buf_printf(faults, "the account %s is missing there", name);
         return;
     }
@@ -460,7 +460,7 @@ bool server_accounts_omit_a_node(struct run *r, struct server *s)
 {
     struct credential c;
     LOCAL_BUF(faults, RUN_TEXT_MAX);
-    if (credential_try(r, s->name, &c, OWN_ACCOUNTS, NULL)) {
+    if (credential_try(r, s->name, &c, OWN_ACCOUNTS, nullptr)) {
         put_omitted_node(r, s, &c, &faults);
     }
     return faults.len;
@@ -635,7 +635,7 @@ static void accounts_make_durable(struct run *r, struct server *s)
 {
     struct attempt attempt = run_attempt(r);
     if (!r->options.dry_run && !server_ask(r, s, "FLUSH LOCAL ENGINE LOGS") && s->conn) {
-        run_recover(r, attempt, NULL); /* it needs RELOAD; InnoDB syncs within a second anyway */
+        run_recover(r, attempt, nullptr); /* it needs RELOAD; InnoDB syncs within a second anyway */
     }
 }
 

@@ -127,7 +127,7 @@ static void config_take_option(struct server_config *config, char *name, const c
 void server_config_take_line(struct server_config *config, char *line)
 {
     char *name = config_trim(strsep(&line, "="));
-    config_take_option(config, name, line ? config_trim(line) : NULL, NULL);
+    config_take_option(config, name, line ? config_trim(line) : nullptr, nullptr);
 }
 
 void server_config_take_words(struct server_config *config, char *const *words)
@@ -150,8 +150,8 @@ void server_config_take_persisted(struct server_config *config, const char *json
     for (const struct config_option *o = KEPT; o < KEPT + N_KEPT; o++) {
         LOCAL_STR(key) = mem_printf("\"%s\"", o->name);
         const char *at = strstr(json, key);
-        at = at ? strstr(at, "\"Value\"") : NULL;
-        at = at ? strchr(at + strlen("\"Value\""), '"') : NULL;
+        at = at ? strstr(at, "\"Value\"") : nullptr;
+        at = at ? strchr(at + strlen("\"Value\""), '"') : nullptr;
         if (at) {
             snprintf((char *)config + o->offset, o->size, "%.*s", (int)strcspn(at + 1, "\""),
                      at + 1);
@@ -216,7 +216,7 @@ static void config_read_file(struct run *r, struct server_config *config, const 
             snprintf(config->last_include_dir, PATH_MAX, "%s", config_trim(line + 11));
             LOCAL_STR(pattern) = mem_printf("%s/*.cnf", config->last_include_dir);
             glob_t found = {};
-            (void)glob(pattern, 0, NULL, &found);
+            (void)glob(pattern, 0, nullptr, &found);
             for (size_t i = 0; i < found.gl_pathc; i++) {
                 config_read_file(r, config, found.gl_pathv[i], depth + 1);
             }
@@ -257,7 +257,7 @@ bool server_config_find_user(struct run *r, const struct server_config *config, 
 {
     struct errmsg em;
     int rv = owner_find(dir, user, &em);
-    const struct passwd *named = geteuid() || config->author ? NULL : getpwnam(config->user);
+    const struct passwd *named = geteuid() || config->author ? nullptr : getpwnam(config->user);
     if (named && (rv || !named->pw_uid || !user->uid)) {
         *user = (struct owner){named->pw_uid, named->pw_gid};
         return true;
@@ -288,5 +288,6 @@ char *server_config_binlog_index(const struct server_config *config, const char 
     if (has_ending && !is_index) {
         *dot = 0; /* the server also ignores an extension in log_bin */
     }
-    return name[0] ? server_config_path(dir, name, has_ending && is_index ? "" : ".index") : NULL;
+    return name[0] ? server_config_path(dir, name, has_ending && is_index ? "" : ".index")
+                   : nullptr;
 }

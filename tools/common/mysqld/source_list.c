@@ -19,7 +19,7 @@ enum source_list source_list_look(struct run *r, struct server *s)
             r, s,
             "SELECT Host, Port, Weight FROM mysql.replication_asynchronous_connection_failover WHERE Channel_name = ''")) {
         if (s->conn && r->failure.number) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
         return SOURCE_LIST_FOREIGN;
     }
@@ -48,7 +48,7 @@ void source_list_remove(struct run *r, struct server *s)
     for (size_t i = 0; i < r->rows.nrows; i++) {
         buf_printf(&sql, "%s asynchronous_connection_failover_delete_source(", i ? "," : "SELECT");
         sql_literal(&sql, "'', ", run_cell(r, i, "Host"));
-        buf_printf(&sql, ", %lu, '')", strtoul(run_cell(r, i, "Port"), NULL, 10));
+        buf_printf(&sql, ", %lu, '')", strtoul(run_cell(r, i, "Port"), nullptr, 10));
     }
     server_change(r, s, "%s", buf_cstr(&sql));
 }

@@ -45,7 +45,7 @@ static bool session_is_new(struct tail_reading *t, const struct own_event *e)
         (t->sessions.len && gtid_equal(&t->gtid, e->gtid))) {
         return true;
     }
-    if (event_query_read(e->format, e->bytes, e->header->size, &q, NULL)) {
+    if (event_query_read(e->format, e->bytes, e->header->size, &q, nullptr)) {
         return false;
     }
     for (struct cur c = cur_of(t->sessions.data, t->sessions.len); cur_left(&c);) {
@@ -75,23 +75,24 @@ static bool file_ends_with_crash(struct run *r, struct server *s, const struct t
     bool is_closed = server_ask(r, s, "%s", s->dialect.show_binlog_status) &&
                      strcmp(run_cell(r, 0, "File"), t->file) != 0;
     server_ask(r, s, "SHOW BINLOG EVENTS IN %s FROM %" PRIu64 " LIMIT 1", buf_cstr(&file), t->end);
-    return !run_recover(r, attempt, NULL) && is_closed && !r->rows.nrows;
+    return !run_recover(r, attempt, nullptr) && is_closed && !r->rows.nrows;
 }
 
 const char *unacknowledged_explain(struct run *r, struct server *s)
 {
     const struct change *change = changes_that_replaced(run_changes(r), s->server_id);
-    if (!run_ok(r) || !change || change->doubt[0] || (uint64_t)time(NULL) >= change->fenced_until) {
-        return NULL;
+    if (!run_ok(r) || !change || change->doubt[0] ||
+        (uint64_t)time(nullptr) >= change->fenced_until) {
+        return nullptr;
     }
     /* A switchover leaves no waiting commit, and a replica's commits wait for nothing. A gate has
      * better evidence, and would have rewound the server if that had been safe. */
     struct known_server k = known_server_find(r, s->server_id);
     if (change->kind == SOURCE_CHANGE_SWITCHOVER || s->channels || !k.status.replaced_by ||
         known_server_has_gate(&k)) {
-        return NULL;
+        return nullptr;
     }
-    LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, NULL);
+    LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, nullptr);
     struct tail_reading t = {.file = change->file,
                              .names_sessions = s->dialect.has_gtid_sets,
                              .sessions.max = TRANSACTIONS_MAX * sizeof(uint32_t)};
@@ -99,7 +100,7 @@ const char *unacknowledged_explain(struct run *r, struct server *s)
     bool is_tail = !errant_read(r, s, errant, r->held, ERRANT_GLANCE_S, take_tail_event, &t, &em) &&
                    t.end > change->position && !t.is_doubtful && file_ends_with_crash(r, s, &t);
     buf_free(&t.sessions);
-    return !is_tail ? NULL
+    return !is_tail ? nullptr
            : s->dialect.kill_query_releases_commit
                ? MSG_NEVER_ACKNOWLEDGED "by beginning a shutdown, or with KILL QUERY."
                : MSG_NEVER_ACKNOWLEDGED "or by beginning a shutdown.";

@@ -53,7 +53,7 @@ enum cluster_verdict cluster_verdict_print(struct run *r)
         clock_nap();
     }
     if (run_recover(r, attempt, "the cluster's verdict is unknown")) {
-        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "protected", nullptr);
         return CLUSTER_VERDICT_UNKNOWN;
     }
     json_bool(&r->json, "protected", word == CLUSTER_VERDICT_PROTECTED);

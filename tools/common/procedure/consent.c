@@ -55,8 +55,8 @@ bool consent_loss(struct run *r, const char *risk, ...)
 {
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, risk);
-    if (run_ok(r) &&
-        !consent_get(r, ERROR_loss_not_accepted, r->options.loss_reason, NULL, buf_cstr(&text))) {
+    if (run_ok(r) && !consent_get(r, ERROR_loss_not_accepted, r->options.loss_reason, nullptr,
+                                  buf_cstr(&text))) {
         run_explain(r, "To accept possible data loss, give --accept-data-loss REASON");
     }
     if (run_ok(r) && !r->options.dry_run) {

@@ -39,8 +39,8 @@ bool credential_try(struct run *r, const char *address, struct credential *c,
 bool credential_read(struct run *r, const char *address, struct credential *c)
 {
     *c = (struct credential){.exists = false};
-    if (run_ok(r) && !credential_try(r, address, c, OWN_ACCOUNTS, NULL) &&
-        !credential_try(r, address, c, OWN_ACCOUNTS, NULL)) {
+    if (run_ok(r) && !credential_try(r, address, c, OWN_ACCOUNTS, nullptr) &&
+        !credential_try(r, address, c, OWN_ACCOUNTS, nullptr)) {
         run_fail(r, ERROR_invalid_answer, "%s", r->node->error);
     }
     return run_ok(r);
@@ -57,6 +57,7 @@ char *credential_replication_user(struct run *r, const struct server *s)
     struct credential c;
     LOCAL_STR(user) = credential_configured_user(r);
     bool is_own = own_account_meant_by(user) == OWN_REPLICATION &&
-                  credential_try(r, s->name, &c, OWN_ACCOUNTS, NULL) && c.users[OWN_REPLICATION][0];
+                  credential_try(r, s->name, &c, OWN_ACCOUNTS, nullptr) &&
+                  c.users[OWN_REPLICATION][0];
     return mem_str(is_own ? c.users[OWN_REPLICATION] : user);
 }

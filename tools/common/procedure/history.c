@@ -47,7 +47,7 @@ void changes_free(struct changes *c)
 
 const struct change *changes_newest(const struct changes *c)
 {
-    return c->n ? &c->list[0] : NULL;
+    return c->n ? &c->list[0] : nullptr;
 }
 
 const struct change *changes_unfinished(const struct changes *c)
@@ -55,7 +55,7 @@ const struct change *changes_unfinished(const struct changes *c)
     const struct change *newest = changes_newest(c);
     return newest && newest->step != SOURCE_CHANGE_DONE && newest->step != SOURCE_CHANGE_UNDONE
                ? newest
-               : NULL;
+               : nullptr;
 }
 
 const struct change *changes_that_replaced(const struct changes *c, uint32_t server_id)
@@ -67,7 +67,7 @@ const struct change *changes_that_replaced(const struct changes *c, uint32_t ser
             return change;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct gtid_set *changes_find_cut(const struct changes *c, const struct gtid_set *has,
@@ -81,5 +81,5 @@ struct gtid_set *changes_find_cut(const struct changes *c, const struct gtid_set
             return gtid_set_copy(cut);
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -108,7 +108,7 @@ bool known_server_read_local(struct run *r, uint32_t server_id, struct known_ser
 {
     run_sql(r, "SHOW LOCAL SERVERS %" PRIu32, server_id);
     for (size_t row = 0; run_ok(r) && row < r->rows.nrows; row++) {
-        if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), NULL, 10) == server_id) {
+        if (strtoul(rows_text(&r->rows, row, SERVER_Server_id), nullptr, 10) == server_id) {
             return known_server_parse(r, row, k);
         }
     }
@@ -154,7 +154,7 @@ const struct known_server *known_server_with_same_uuid(const struct run *r, cons
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool known_server_check_uuid(struct run *r, const struct server *s)
@@ -169,7 +169,7 @@ bool known_server_check_uuid(struct run *r, const struct server *s)
 
 bool known_server_is_source(struct run *r, const struct known_server *k)
 {
-    return k->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+    return k->server_id == strtoul(run_status(r, STATUS_source_server_id), nullptr, 10);
 }
 
 bool known_server_alter(struct run *r, uint32_t server_id, const char *fmt, ...)
@@ -322,7 +322,7 @@ const struct known_server *known_server_at(struct run *r, const char *address)
 {
     struct env_addr addr;
     char name[SERVER_NAME_SIZE] = "";
-    if (!env_addr_parse(address, SERVER_PORT, &addr, NULL)) {
+    if (!env_addr_parse(address, SERVER_PORT, &addr, nullptr)) {
         env_addr_format(&addr, name, sizeof name);
     }
     for (size_t i = 0; name[0] && i < known_servers_count(r); i++) {
@@ -332,5 +332,5 @@ const struct known_server *known_server_at(struct run *r, const char *address)
     }
     run_fail(r, ERROR_unknown_server,
              "unknown server %s; holdfast server list shows the known ones", address);
-    return NULL;
+    return nullptr;
 }

@@ -31,7 +31,8 @@ bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes)
         if (node->applied > nodes->newest_applied) {
             nodes->newest_applied = node->applied;
         }
-        nodes->n += node->name[0] && !env_addr_parse(node->name, PORT_CLIENTS, &node->addr, NULL) &&
+        nodes->n += node->name[0] &&
+                    !env_addr_parse(node->name, PORT_CLIENTS, &node->addr, nullptr) &&
                     !node->addr.is_path &&
                     (!env_host_is_loopback(node->addr.host) || env_host_is_loopback(s->addr.host));
         if (in.bad) {
@@ -62,7 +63,7 @@ const struct node_place *nodes_find(const struct nodes *nodes, const char *host_
             return node;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns the node for the n-th server, among those that have applied the log up to `index`. */
@@ -75,7 +76,7 @@ static const struct node_place *nodes_nth(const struct nodes *nodes, size_t nth,
             usable[n++] = &nodes->all[i];
         }
     }
-    return n ? usable[nth % n] : NULL;
+    return n ? usable[nth % n] : nullptr;
 }
 
 bool nodes_choose(struct run *r, const struct server *s, struct nodes *nodes,

@@ -67,7 +67,7 @@ static void revert_on_server(struct run *r, struct server *s, const char *sql)
     }
     server_change(r, s, "%s", sql);
     for (unsigned i = 1; !run_ok(r) && s->conn && i < TRIES; i++) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         usleep(RETRY_US);
         server_ask(r, s, "%s", sql);
     }

@@ -64,8 +64,8 @@ static void run_end_document(struct run *r)
     json_open(&r->json, "statements", '[');
     for (size_t at = 0; !r->statements.err && at < r->statements.len;) {
         const char *where = all + at, *sql = where + strlen(where) + 1;
-        json_open(&r->json, NULL, '{');
-        json_str(&r->json, "server", where[0] ? where : NULL);
+        json_open(&r->json, nullptr, '{');
+        json_str(&r->json, "server", where[0] ? where : nullptr);
         json_str(&r->json, "sql", sql);
         json_close(&r->json, '}');
         at += strlen(where) + strlen(sql) + 2;
@@ -184,7 +184,7 @@ bool run_abort(struct run *r)
     void (*last_resort)(struct run *, void *) = r->last_resort;
     LOCAL_BUF(left, RUN_TEXT_MAX);
     if (last_resort) {
-        r->last_resort = NULL;
+        r->last_resort = nullptr;
         (void)run_cleanup_begin(r);
         last_resort(r, r->last_resort_arg);
         if (!run_ok(r)) {
@@ -220,7 +220,7 @@ void run_print(const struct run *r, struct buf *text)
     if (run_ok(r) && !r->options.json) {
         progress_clear();
         /* a closed pipe must not stop a procedure */
-        (void)out_print(r->says_to_stderr ? STDERR_FILENO : STDOUT_FILENO, text, NULL);
+        (void)out_print(r->says_to_stderr ? STDERR_FILENO : STDOUT_FILENO, text, nullptr);
     }
     buf_reset(text);
 }
@@ -332,7 +332,7 @@ bool run_try(struct run *r, const char *sql)
 bool run_change_secret(struct run *r, const char *sql, const char *shown)
 {
     run_check_interrupt(r);
-    run_show(r, NULL, "%s", shown);
+    run_show(r, nullptr, "%s", shown);
     r->may_have_run = false;
     if (!r->options.dry_run && run_sql(r, "%s", sql)) {
         r->may_have_run = true;
@@ -358,7 +358,7 @@ bool run_set(struct run *r, const char *setting, const char *value)
 
 const char *run_cell_in(struct run *r, const struct result *rows, size_t row, const char *column)
 {
-    const char *value = rows_cell_or(rows, row, column, NULL);
+    const char *value = rows_cell_or(rows, row, column, nullptr);
     if (!value && row < rows->nrows) {
         run_fail(r, ERROR_invalid_answer,
                  "the column %s is missing from a server's answer; is its version supported?",
@@ -440,7 +440,7 @@ void run_hold_signals(void)
     for (size_t i = 0; i < sizeof SIGNALS / sizeof *SIGNALS; i++) {
         sigaddset(&held, SIGNALS[i]);
     }
-    sigprocmask(SIG_BLOCK, &held, NULL);
+    sigprocmask(SIG_BLOCK, &held, nullptr);
 }
 
 static bool run_is_interrupted(void)
@@ -465,7 +465,7 @@ void run_set_deadline(struct run *r, const char *server, double since, double se
 
 void run_clear_deadline(struct run *r)
 {
-    r->deadline = (struct deadline){.server = NULL};
+    r->deadline = (struct deadline){.server = nullptr};
 }
 
 bool run_is_overdue(const struct run *r)
@@ -572,7 +572,7 @@ bool run_take_gtids(struct run *r)
     const char *text = run_status(r, STATUS_gtid_executed);
     gtid_set_free(r->held);
     r->held = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
-    if (!text[0] || gtid_set_parse(r->held, text, strlen(text), NULL)) {
+    if (!text[0] || gtid_set_parse(r->held, text, strlen(text), nullptr)) {
         run_fail(
             r, ERROR_no_gtids,
             "the cluster holds no transaction with a GTID. Protect a source first: holdfast source protect HOST");
@@ -660,7 +660,7 @@ struct policy run_policy(struct run *r)
     if (mode < 0) {
         run_fail_version(r, "mode");
     }
-    (void)policy_waive(&policy, run_setting(r, "waive"), NULL);
+    (void)policy_waive(&policy, run_setting(r, "waive"), nullptr);
     if (r->options.waive && policy_waive(&policy, r->options.waive, &em)) {
         run_fail_usage(r, "--waive: %s", em.text);
     }

@@ -38,7 +38,7 @@ static bool server_failed(struct run *r, struct server *s, int rv, const struct 
     bool refused = rv == E_PEER || rv == E_DENIED;
     if (!refused) {
         conn_close(s->conn);
-        s->conn = NULL;
+        s->conn = nullptr;
     }
     return run_fail_numbered(r, refused ? ERROR_server_error : ERROR_server_unreachable,
                              refused ? answer->code : 0, "%s: %s", s->name, em->text);
@@ -158,7 +158,7 @@ const char *server_value(struct run *r, struct server *s, const char *fmt, ...)
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     BUF_FORMAT(&sql, fmt);
     bool answered = server_query(r, s, buf_cstr(&sql), &r->rows);
-    const char *value = answered ? result_value(&r->rows, 0, 0, NULL) : NULL;
+    const char *value = answered ? result_value(&r->rows, 0, 0, nullptr) : nullptr;
     return value ? value : "";
 }
 
@@ -200,7 +200,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
         server_send(r, s, on ? "SET SESSION sql_log_off = DEFAULT" : "SET SESSION sql_log_off = ON",
                     &answer);
     }
-    if (s->conn && run_recover(r, attempt, NULL) && !on &&
+    if (s->conn && run_recover(r, attempt, nullptr) && !on &&
         value_is_yes(server_value(r, s, "SELECT @@GLOBAL.general_log"))) {
         report_warn(
             "%s writes the next password to its general log; an account with SUPER could prevent that",
@@ -223,7 +223,7 @@ static bool server_send_change(struct run *r, struct server *s, const char *sql)
     if (!s->dialect.has_read_only_levels || r->failure.number != ER_OPTION_PREVENTS_STATEMENT) {
         return false;
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     bool is_lowered = !strcmp(server_value(r, s, "SELECT @@GLOBAL.read_only"),
                               "NO_LOCK_NO_ADMIN") &&
                       server_ask(r, s, SET_READ_ONLY_LEVEL("ON"));
@@ -306,9 +306,9 @@ static bool server_look_at_gtids(struct run *r, struct server *s)
     if (!server_query(r, s, s->dialect.select_gtid_state, &answer)) {
         return false;
     }
-    const char *has = result_value(&answer, 0, 0, NULL),
-               *read_only = result_value(&answer, 0, 1, NULL),
-               *third = result_value(&answer, 0, 2, NULL);
+    const char *has = result_value(&answer, 0, 0, nullptr),
+               *read_only = result_value(&answer, 0, 1, nullptr),
+               *third = result_value(&answer, 0, 2, nullptr);
     s->read_only = dialect_is_read_only(read_only);
     if (server_read_gtids(s, has, &s->has, &em) ||
         (s->dialect.has_gtid_domains && server_read_gtids(s, third, &s->applied, &em))) {
@@ -361,7 +361,7 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
                            (s->dialect.has_gtid_sets && run_cell_in(r, rows, 0, "Channel_Name")[0]);
     if (!s->channels) {
         gtid_set_free(s->received);
-        s->received = NULL;
+        s->received = nullptr;
         s->running = s->connected = s->receives = s->applies = s->apply_failed = false;
         s->has_relay_position = false;
         s->stop_error[0] = 0;
@@ -370,7 +370,7 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
     snprintf(s->source, sizeof s->source, "%.255s:%.10s", host,
              run_either(r, rows, "Source_Port", "Master_Port"));
     snprintf(s->io_error, sizeof s->io_error, "%.499s", run_cell_in(r, rows, 0, "Last_IO_Error"));
-    s->io_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_IO_Errno"), NULL, 10);
+    s->io_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_IO_Errno"), nullptr, 10);
     if (strstr(s->io_error, "' (13)") ||
         strstr(s->io_error, "' (13 ")) { /* connect() has returned EACCES */
         snprintf(
@@ -384,33 +384,33 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
     bool io_runs = !strcasecmp(io, "Yes") || !strcasecmp(io, "Connecting") ||
                    !strcasecmp(io, "Preparing");
     s->apply_failed = !value_is_yes(sql) && sql_error[0];
-    s->sql_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_SQL_Errno"), NULL, 10);
+    s->sql_errno = (unsigned)strtoul(run_cell_in(r, rows, 0, "Last_SQL_Errno"), nullptr, 10);
     if (s->apply_failed) {
         server_set_apply_error(s, sql_error);
     } else {
         snprintf(s->stop_error, sizeof s->stop_error, "%s", io_runs ? "" : s->io_error);
     }
     s->by_gtid = strcmp(gtid, "1") == 0 || strcasecmp(gtid, "Slave_Pos") == 0;
-    s->delay = strtoul(run_cell_in(r, rows, 0, "SQL_Delay"), NULL, 10);
+    s->delay = strtoul(run_cell_in(r, rows, 0, "SQL_Delay"), nullptr, 10);
     (void)server_read_gtids(s, run_either(r, rows, "Retrieved_Gtid_Set", "Gtid_IO_Pos"),
-                            &s->received, NULL);
+                            &s->received, nullptr);
     s->running = value_is_yes(io) && value_is_yes(sql);
     s->connected = value_is_yes(io);
     s->receives = io_runs;
     s->applies = value_is_yes(sql);
     s->source_id = (uint32_t)strtoul(run_either(r, rows, "Source_Server_Id", "Master_Server_Id"),
-                                     NULL, 10);
+                                     nullptr, 10);
     snprintf(s->source_uuid, sizeof s->source_uuid, "%s",
              s->dialect.has_gtid_sets ? run_either(r, rows, "Source_UUID", "Master_UUID") : "");
     s->has_ca = run_either(r, rows, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 run_either(r, rows, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
     s->has_until = strcasecmp(run_cell_in(r, rows, 0, "Until_Condition"), "None") != 0;
-    s->behind = strtoul(run_either(r, rows, "Seconds_Behind_Source", "Seconds_Behind_Master"), NULL,
-                        10);
+    s->behind = strtoul(run_either(r, rows, "Seconds_Behind_Source", "Seconds_Behind_Master"),
+                        nullptr, 10);
     snprintf(s->source_user, sizeof s->source_user, "%s",
              run_either(r, rows, "Source_User", "Master_User"));
     s->read_position = strtoull(run_either(r, rows, "Read_Source_Log_Pos", "Read_Master_Log_Pos"),
-                                NULL, 10);
+                                nullptr, 10);
     s->has_relay_position = run_cell_in(r, rows, 0, "Relay_Log_File")[0];
     s->channel_opens |= s->receives || s->applies;
     s->filters_ids = run_cell_in(r, rows, 0, "Replicate_Ignore_Server_Ids")[0] ||
@@ -451,19 +451,19 @@ bool server_find_plugin(struct run *r, struct server *s)
     }
     static const char *const replica_sides[] = {"rpl_semi_sync_replica_enabled",
                                                 "rpl_semi_sync_slave_enabled"};
-    s->acknowledges = NULL;
+    s->acknowledges = nullptr;
     for (size_t i = 0; i < sizeof replica_sides / sizeof *replica_sides; i++) {
         if (value_is_yes(rows_find(&r->rows, "", replica_sides[i]))) {
             s->acknowledges = replica_sides[i];
         }
     }
-    s->plugin = NULL;
+    s->plugin = nullptr;
     for (size_t i = 0; !s->plugin && i < sizeof plugins / sizeof *plugins; i++) {
         const char *enabled = rows_find(&r->rows, plugins[i], "_enabled");
-        s->plugin = enabled ? plugins[i] : NULL;
+        s->plugin = enabled ? plugins[i] : nullptr;
         const char *timeout = rows_find(&r->rows, plugins[i], "_timeout");
         s->semi_sync_on = value_is_yes(enabled);
-        s->semi_sync_timeout_ms = timeout ? strtoull(timeout, NULL, 10) : 0;
+        s->semi_sync_timeout_ms = timeout ? strtoull(timeout, nullptr, 10) : 0;
     }
     return true;
 }
@@ -472,7 +472,7 @@ bool server_identify(struct run *r, struct server *s)
 {
     s->asked_identity = true;
     if (server_ask(r, s, "SELECT @@GLOBAL.server_id AS id, %s AS uuid", s->dialect.server_uuid)) {
-        s->server_id = (uint32_t)strtoul(run_cell(r, 0, "id"), NULL, 10);
+        s->server_id = (uint32_t)strtoul(run_cell(r, 0, "id"), nullptr, 10);
         snprintf(s->uuid, sizeof s->uuid, "%s", run_cell(r, 0, "uuid"));
     }
     return run_ok(r);
@@ -483,7 +483,7 @@ struct gtid_set *server_own_gtids(const struct server *s)
     struct gtid_set *own = gtid_set_new(FLAVOUR_MYSQL);
     char all[GTID_TEXT_SIZE];
     snprintf(all, sizeof all, "%s:1-%" PRIu64, s->uuid, GTID_GNO_MAX);
-    (void)gtid_set_parse(own, all, strlen(all), NULL);
+    (void)gtid_set_parse(own, all, strlen(all), nullptr);
     return own;
 }
 
@@ -494,10 +494,10 @@ uint64_t server_start_time(struct run *r, struct server *s)
     enum { TRIES = 10 };
     uint64_t now = 0, before = 1, uptime = 0;
     for (unsigned i = 0; i < TRIES && now != before && run_ok(r); i++) {
-        before = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
+        before = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), nullptr, 10);
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Uptime'");
-        uptime = strtoull(run_cell(r, 0, "Value"), NULL, 10);
-        now = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), NULL, 10);
+        uptime = strtoull(run_cell(r, 0, "Value"), nullptr, 10);
+        now = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), nullptr, 10);
     }
     if (now != before) {
         run_fail(r, ERROR_timeout, "%s answers too slowly to tell when it was started", s->name);
@@ -513,7 +513,7 @@ bool server_has_passed_gate(struct run *r, struct server *s)
 bool server_is_source(struct run *r, const struct server *s)
 {
     CHECK(!run_ok(r) || !s->conn || s->asked_identity);
-    return s->server_id == strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+    return s->server_id == strtoul(run_status(r, STATUS_source_server_id), nullptr, 10);
 }
 
 bool server_logs_updates(struct run *r, struct server *s)
@@ -562,7 +562,7 @@ bool server_put_skipping(struct run *r, struct server *s, bool is_tuned, struct 
         const char *value = rows_find(&r->rows, "", variables[i].name),
                    *harmful = variables[i].harmful;
         if (value && value[0] && !(is_tuned && variables[i].is_tuned) &&
-            (harmful ? strstr(value, harmful) != NULL
+            (harmful ? strstr(value, harmful) != nullptr
                      : strcmp(value, variables[i].harmless) != 0)) {
             buf_printf(settings, "%sits %s is %.40s", settings->len ? ", " : "", variables[i].name,
                        value);
@@ -699,8 +699,8 @@ void server_close(struct server *s)
     gtid_set_free(s->has);
     gtid_set_free(s->applied);
     gtid_set_free(s->received);
-    s->conn = NULL;
-    s->has = s->received = s->applied = NULL;
+    s->conn = nullptr;
+    s->has = s->received = s->applied = nullptr;
 }
 
 /* ---- locks ---- */
@@ -711,7 +711,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
     LOCAL_RESULT(answer);
     struct errmsg em;
     run_show(r, s->name, "%s", sql);
-    unsigned long id = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
+    unsigned long id = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), nullptr, 10);
     if (r->options.dry_run || !server_connect(r, &second, s->name)) {
         return run_ok(r);
     }
@@ -730,7 +730,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
             /* A KILL QUERY that came too late may hit the next statement, so send a harmless
              * one. */
             if (!rv) {
-                (void)conn_query(s->conn, "DO 1", &answer, NULL);
+                (void)conn_query(s->conn, "DO 1", &answer, nullptr);
             }
         }
         if (!late || rv != E_PEER) {
@@ -753,7 +753,7 @@ bool server_check_clients_go_on(struct run *r, struct server *s, const char *tab
     struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !server_ask(r, s, "SELECT NOW() FROM %s LIMIT 0", table) &&
         r->failure.number == LOCK_WAIT_TIMEOUT) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         run_fail(
             r, ERROR_blocks_clients,
             "%s was ended, because a statement on the source is waiting for it, and so are all clients of %s",

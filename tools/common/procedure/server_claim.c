@@ -30,20 +30,20 @@ static unsigned long claim_holder(struct run *r, struct server *s, const char *p
 {
     return strtoul(server_value(r, s, "SELECT NULLIF(IS_USED_LOCK(%s), CONNECTION_ID())",
                                 server_lock_name(r, purpose).sql),
-                   NULL, 10);
+                   nullptr, 10);
 }
 
 static void claim_kill(struct run *r, struct server *s, unsigned long session)
 {
     struct attempt attempt = run_attempt(r);
     server_change(r, s, "KILL %lu", session);
-    run_recover(r, attempt, NULL); /* that connection may have ended already */
+    run_recover(r, attempt, nullptr); /* that connection may have ended already */
 }
 
 static uint64_t claim_current_term(struct run *r)
 {
     run_sql(r, "SHOW CLUSTER STATUS LIKE '%s'", STATUS_NAMES[STATUS_term]);
-    return strtoull(rows_text(&r->rows, 0, VARIABLE_Value), NULL, 10);
+    return strtoull(rows_text(&r->rows, 0, VARIABLE_Value), nullptr, 10);
 }
 
 /* Asks the cluster at once whether the source change still belongs to this process. */
@@ -77,13 +77,14 @@ static bool claim_take_by_force(struct run *r, struct server *s)
     LOCAL_SERVER(second);
     LOCAL_RESULT(answer);
     char sql[128];
-    unsigned long own = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10), killed = 0;
+    unsigned long own = strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), nullptr, 10),
+                  killed = 0;
     if (!server_connect(r, &second, s->name)) {
         return false;
     }
     snprintf(sql, sizeof sql, "SELECT GET_LOCK(%s, %d)", server_lock_name(r, "role").sql, FORCE_S);
     conn_set_timeout(s->conn, POLL_MS);
-    int rv = conn_query(s->conn, sql, &answer, NULL);
+    int rv = conn_query(s->conn, sql, &answer, nullptr);
     for (double end = clock_seconds() + WAIT_S;
          rv == E_TIMEOUT && run_ok(r) && clock_seconds() < end;) {
         unsigned long holder = claim_holder(r, &second, "role");
@@ -91,15 +92,15 @@ static bool claim_take_by_force(struct run *r, struct server *s)
             claim_kill(r, &second, killed = holder);
             end = clock_seconds() + WAIT_S;
         }
-        rv = conn_await(s->conn, &answer, NULL);
+        rv = conn_await(s->conn, &answer, nullptr);
     }
     if (rv) {
         conn_close(s->conn);
-        s->conn = NULL;
+        s->conn = nullptr;
         return false;
     }
     conn_set_timeout(s->conn, r->node->timeout * 1000);
-    return value_is_yes(result_value(&answer, 0, 0, NULL));
+    return value_is_yes(result_value(&answer, 0, 0, nullptr));
 }
 
 /* A runner that was only suspended must not continue after another one has taken over. Each runner

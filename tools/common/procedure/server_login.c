@@ -61,7 +61,7 @@ static struct login_target *login_target(struct run *r, const struct env_addr *a
 static bool login_read_address(struct run *r, const char *option, const char *text, uint16_t port,
                                struct env_addr *addr)
 {
-    if (env_addr_parse(text, port, addr, NULL) || addr->is_path) {
+    if (env_addr_parse(text, port, addr, nullptr) || addr->is_path) {
         run_fail_usage(r, "%s'%s' is not HOST or HOST:PORT", option, text);
     }
     return run_ok(r);
@@ -258,7 +258,7 @@ static void login_take_pin_of_alias(struct run *r, struct login_target *t,
         struct login_target known = {.is_known = true};
         struct env_addr other;
         snprintf(known.address, sizeof known.address, "%s", rows_text(&servers, i, SERVER_Address));
-        if (!env_addr_parse(known.address, SERVER_PORT, &other, NULL) &&
+        if (!env_addr_parse(known.address, SERVER_PORT, &other, nullptr) &&
             conn_is_same_endpoint(addr, &other) && login_read_policy(r, &known)) {
             server_key_pin(&t->trust.pin, &known.trust.pin);
         }
@@ -311,7 +311,7 @@ static void login_note_key(struct run *r, struct server *s, struct login_target 
     /* An impostor needs no password: it accepts any login. So nothing that it says may count. */
     if (changed) {
         conn_close(s->conn);
-        s->conn = NULL;
+        s->conn = nullptr;
         run_fail(r, ERROR_key_changed, "the key of %s has changed", s->name);
         run_explain(r, "If that is the server's own key: holdfast server trust %s %s", s->name,
                     changed);
@@ -361,8 +361,8 @@ bool server_authenticate(struct run *r, struct server *s)
         .addr = s->addr,
         .user = user,
         .password = password,
-        .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : NULL,
-        .ssl_key = r->options.key ? buf_cstr(&r->key) : NULL,
+        .ssl_cert = r->options.cert ? buf_cstr(&r->cert) : nullptr,
+        .ssl_key = r->options.key ? buf_cstr(&r->key) : nullptr,
         .public_key = r->node->public_key,
         .trust = t->trust,
         .seen = &seen,

@@ -26,10 +26,10 @@ struct side_run *side_run_start(struct run *parent, void (*work)(struct run *r, 
                                 void *arg)
 {
     if (!run_ok(parent)) {
-        return NULL;
+        return nullptr;
     }
     struct side_run *s = MEM_NEW(struct side_run, .node = *parent->node, .work = work, .arg = arg);
-    s->node.conn = NULL;
+    s->node.conn = nullptr;
     if (parent->node->conn) { /* the nodes before it in the list may be down */
         for (size_t i = 0; i < s->node.naddrs; i++) {
             if (s->node.addrs[i].port == s->node.conn_addr.port &&
@@ -48,7 +48,7 @@ struct side_run *side_run_start(struct run *parent, void (*work)(struct run *r, 
     if (!s->task) {
         side_run_free(s);
         run_fail(parent, ERROR_system_error, "cannot start a thread");
-        return NULL;
+        return nullptr;
     }
     return s;
 }
@@ -64,7 +64,7 @@ void side_run_free(struct side_run *s)
     }
     s->run.failure.name = ERROR_NONE;
     s->run.options.json = false;
-    (void)run_end(&s->run, NULL);
+    (void)run_end(&s->run, nullptr);
     explicit_bzero(s->node.password, sizeof s->node.password);
     mem_free(s);
 }

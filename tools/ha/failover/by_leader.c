@@ -64,9 +64,9 @@ void drill_failover(struct run *r)
 
 static void leader_put_change(struct run *r)
 {
-    const struct change *change = r->options.dry_run ? NULL : changes_newest(run_changes(r));
+    const struct change *change = r->options.dry_run ? nullptr : changes_newest(run_changes(r));
     if (!change) {
-        json_str(&r->json, "change", NULL);
+        json_str(&r->json, "change", nullptr);
         return;
     }
     json_open(&r->json, "change", '{');
@@ -76,7 +76,7 @@ static void leader_put_change(struct run *r)
     json_str(&r->json, "step", SOURCE_CHANGE_STEP_NAMES[change->step]);
     json_bool(&r->json, "old_is_replica",
               known_server_find(r, change->from_id).status.state == STATE_REPLICA);
-    json_str(&r->json, "pause_ms", NULL);
+    json_str(&r->json, "pause_ms", nullptr);
     json_close(&r->json, '}');
 }
 
@@ -97,7 +97,7 @@ void switchover_by_leader(struct run *r, const struct candidate_options *options
     }
     LOCAL_STR(result) = mem_str(run_status(r, STATUS_drill_result));
     if (r->options.dry_run) {
-        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "protected", nullptr);
     } else {
         (void)cluster_verdict_print(r);
         run_read_cluster(r);

@@ -48,7 +48,7 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
     struct server *s = &c->server;
     LOCAL_DIFFERENCE(d) = difference_of(r, s);
     LOCAL_GTIDS(own) = inspect_errant(r, s);
-    LOCAL_GTIDS(received) = gtid_lacking(s->received ? s->received : s->has, r->held, NULL);
+    LOCAL_GTIDS(received) = gtid_lacking(s->received ? s->received : s->has, r->held, nullptr);
 
     (void)gtid_set_union(received, d.errant);
     (void)gtid_set_subtract(received, own);
@@ -98,7 +98,7 @@ static bool candidate_check(struct run *r, const struct candidate_options *optio
     } else { /* this session may have the one connection that is reserved for an administrator */
         struct attempt attempt = run_attempt(r);
         read_only_free_connections(r, s);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     if (!inspect_server(r, s, &in) || !missing_rows_store(r, in.suspect)) {
         return false;
@@ -164,7 +164,7 @@ static bool candidate_is_better(const struct candidate *a, const struct candidat
 
 struct candidate *candidates_best(const struct candidates *list, enum candidate_state at_least)
 {
-    struct candidate *best = NULL;
+    struct candidate *best = nullptr;
     for (struct candidate *c = list->all; c < list->all + list->n; c++) {
         if (c->state >= at_least && c->state != CANDIDATE_OUT &&
             (!best || candidate_is_better(c, best))) {
@@ -191,7 +191,7 @@ static void candidate_open(struct run *r, struct candidate *c)
     }
     struct known_server k = known_server_find(r, c->server.server_id);
     if (k.address[0] && strcmp(k.address, c->server.name) != 0 &&
-        !env_addr_parse(k.address, 0, &recorded, NULL) &&
+        !env_addr_parse(k.address, 0, &recorded, nullptr) &&
         conn_is_same_endpoint(&c->server.addr, &recorded)) {
         snprintf(c->address, sizeof c->address, "%s", k.address);
         server_close(&c->server);
@@ -240,7 +240,7 @@ static void candidate_start(struct run *r, const char *address, void *arg)
         c->list = list;
         snprintf(c->address, sizeof c->address, "%s", address);
         c->side_run = side_run_start(r, candidate_work, c);
-        list->n += c->side_run != NULL;
+        list->n += c->side_run != nullptr;
     }
 }
 
@@ -280,7 +280,7 @@ static const struct candidate *candidates_awaited(struct run *r, const struct ca
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void candidates_fail(struct run *r, const struct candidates *list)
@@ -336,7 +336,7 @@ void candidate_take(struct candidate *c, struct server *to)
 {
     CHECK(c->state == CANDIDATE_READY && !to->conn);
     *to = c->server;
-    c->server = (struct server){.conn = NULL};
+    c->server = (struct server){.conn = nullptr};
     c->state = CANDIDATE_OUT;
 }
 
@@ -352,6 +352,6 @@ void candidates_free(struct candidates *list)
         server_close(&c->server);
     }
     mem_free(list->all);
-    list->all = NULL;
+    list->all = nullptr;
     list->n = 0;
 }

@@ -120,7 +120,7 @@ static void change_await_hook(struct change_runner *c)
 {
     enum { LOOK_MS = 20 };
     struct run *r = c->r;
-    const char *state = NULL;
+    const char *state = nullptr;
     while (!r->options.dry_run && server_ask(r, &c->old, "DO 1") && run_read_status(r) &&
            (state = status_value(&r->status, STATUS_switchover_hook)) &&
            !strcmp(state, DRILL_STATE_NAMES[DRILL_RUNNING])) {
@@ -193,7 +193,7 @@ static void change_decide(struct change_runner *c)
     semi_sync_await_cluster(r, &c->new);
     /* Somebody may have made the old source writable again. */
     if (c->planned && !r->options.dry_run && server_ask(r, &c->old, "SELECT @@GLOBAL.read_only")) {
-        if (!dialect_is_read_only(result_value(&r->rows, 0, 0, NULL)) ||
+        if (!dialect_is_read_only(result_value(&r->rows, 0, 0, nullptr)) ||
             (server_look(r, &c->old) && gtid_brings_more(r->held, c->old.has))) {
             run_fail(r, ERROR_source_not_fenced, "%s has not stayed read-only", c->from);
         }
@@ -227,7 +227,7 @@ static void change_log_all_domains(struct run *r, struct server *s)
 {
     struct gtid applied;
     for (size_t at = 0; run_ok(r) && s->read_only && s->applied && !s->channels &&
-                        gtid_set_next(s->applied, &at, &applied, NULL);) {
+                        gtid_set_next(s->applied, &at, &applied, nullptr);) {
         struct gtid end;
         if (gtid_set_newest(r->held, applied.domain, &end) && gtid_equal(&end, &applied)) {
             change_log_after(r, s, end.domain, end.gno);
@@ -337,7 +337,7 @@ static void change_tidy_up(struct change_runner *c)
     struct attempt attempt = run_attempt(r);
     bool has_old = c->planned && change_reach(c, &c->old);
     run_recover(r, attempt, "the old source is not a replica");
-    events_restore(r, &c->new, has_old ? &c->old : NULL);
+    events_restore(r, &c->new, has_old ? &c->old : nullptr);
     run_recover(r, attempt, "check the scheduled events on the new source");
     if (c->new.conn && !r->options.unattended && (!c->planned || run_mode(r) != MODE_MANAGED)) {
         /* The privileges that `source protect` added to an existing account were not replicated. */
@@ -563,7 +563,7 @@ static void change_provide_accounts(struct change_runner *c, const char *address
     struct credential credential;
     LOCAL_STR(check) = mem_printf("CHECK LOGIN AT %s", address);
     if (!run_ok(r) || r->options.unattended ||
-        !credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL)) {
+        !credential_try(r, c->to, &credential, OWN_ACCOUNTS, nullptr)) {
         return;
     }
     bool renews = credential.users[OWN_REPLICATION][0] && !run_try(r, check) &&
@@ -571,7 +571,7 @@ static void change_provide_accounts(struct change_runner *c, const char *address
     struct accounts_wish wish = {.need = NEEDS_TO_LEAD, .renews = renews, .is_urgent = true};
     if ((renews || credential.is_limited || !credential.exists) &&
         server_accounts_provide(r, &c->new, wish) && !r->options.dry_run &&
-        credential_try(r, c->to, &credential, OWN_ACCOUNTS, NULL) &&
+        credential_try(r, c->to, &credential, OWN_ACCOUNTS, nullptr) &&
         credential.users[OWN_REPLICATION][0]) {
         run_sql(r, "%s", check);
     }
@@ -584,7 +584,7 @@ static void change_drop_old_accounts(struct change_runner *c)
     struct credential credential;
     struct attempt attempt = run_attempt(r);
     if (!r->options.unattended && c->new.conn &&
-        credential_try(r, c->new.name, &credential, OWN_ACCOUNTS, NULL) &&
+        credential_try(r, c->new.name, &credential, OWN_ACCOUNTS, nullptr) &&
         credential.has_old_accounts) {
         server_accounts_provide(r, &c->new, (struct accounts_wish){.need = NEEDS_TO_LEAD});
     }
@@ -665,19 +665,19 @@ void change_runner_put_json(struct change_runner *c)
 {
     struct run *r = c->r;
     if (!c->judged) {
-        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "protected", nullptr);
     }
     json_open(&r->json, "change", '{');
     json_u64(&r->json, "number", r->change.number);
     json_str(&r->json, "old", c->from);
     json_str(&r->json, "new", c->to);
     json_str(&r->json, "step",
-             r->options.dry_run ? NULL : SOURCE_CHANGE_STEP_NAMES[r->change.step]);
+             r->options.dry_run ? nullptr : SOURCE_CHANGE_STEP_NAMES[r->change.step]);
     json_bool(&r->json, "old_is_replica", c->demoted && !r->options.dry_run);
     if (c->stopped_at > 0 && !r->options.dry_run) {
         json_u64(&r->json, "pause_ms", (uint64_t)(c->pause * 1000));
     } else {
-        json_str(&r->json, "pause_ms", NULL);
+        json_str(&r->json, "pause_ms", nullptr);
     }
     json_close(&r->json, '}');
 }

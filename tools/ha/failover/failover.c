@@ -72,7 +72,7 @@ static bool failover_source_commits_alone(struct failover_run *p)
     bool is_alone = server_open(r, &s, p->from) && server_is_source(r, &s) &&
                     !semi_sync_count(r, &s).on &&
                     (!s.read_only || gtid_brings_more(r->held, s.has));
-    return !run_recover(r, attempt, NULL) && is_alone;
+    return !run_recover(r, attempt, nullptr) && is_alone;
 }
 
 /* Needs consent unless the cluster has every commit that the old source has confirmed. */
@@ -241,7 +241,7 @@ static struct candidate *failover_await_candidate(struct failover_run *p)
     struct run *r = p->r;
     CHECK(!r->change.has_step);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
-    const struct candidate *best = NULL;
+    const struct candidate *best = nullptr;
     double ready_since = 0;
     while (run_ok(r)) {
         struct candidate *ready = candidates_best(&p->candidates, CANDIDATE_READY);
@@ -269,7 +269,7 @@ static struct candidate *failover_await_candidate(struct failover_run *p)
                      run_status(r, STATUS_source_fenced_reason));
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Runs during the change, until it is decided. */
@@ -299,8 +299,8 @@ static void failover_promote(struct failover_run *p, struct change_runner *c)
     }
     change_runner_run(c, r->options.unattended ? SOURCE_CHANGE_AUTO : SOURCE_CHANGE_FAILOVER,
                       p->options->force);
-    r->tick = NULL;
-    p->chosen = run_ok(r) ? p->chosen : NULL;
+    r->tick = nullptr;
+    p->chosen = run_ok(r) ? p->chosen : nullptr;
 }
 
 /* True: the attempt has failed, and another candidate may be tried. */
@@ -316,7 +316,8 @@ static bool failover_attempt(struct failover_run *p)
     }
     CHECK(r->change.step >= SOURCE_CHANGE_UNDOING); /* the first candidate cannot become writable */
     struct failure failure = r->failure;
-    run_recover(r, attempt, failure.name == ERROR_interrupted ? NULL : "trying the next candidate");
+    run_recover(r, attempt,
+                failure.name == ERROR_interrupted ? nullptr : "trying the next candidate");
     if (!run_check_interrupt(r)) { /* it was a signal */
         r->failure = failure;
         return false;

@@ -86,7 +86,7 @@ static bool reopen_is_needed(struct run *r, struct server *s)
 static void reopen_switch_semi_sync_on(struct run *r, struct server *s)
 {
     struct semi_sync_settings settings =
-        semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), NULL, 10));
+        semi_sync_protecting(s, strtoull(run_setting(r, "give_up_after"), nullptr, 10));
     LOCAL_STR(wanted) = mem_str(settings.variables[SEMI_SYNC_TIMEOUT].value);
     snprintf(
         settings.variables[SEMI_SYNC_TIMEOUT].value, sizeof settings.variables->value,
@@ -118,7 +118,7 @@ static void reopen_check_not_replaced(struct run *r, struct server *s)
         struct attempt attempt = run_attempt(r);
         if (k->server_id != s->server_id && k->address[0] &&
             !(server_open(r, &other, k->address) && other.channels)) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             run_fail(r, ERROR_is_replica, MSG_STAYS_READ_ONLY, s->name, k->address,
                      run_mode(r) == MODE_MANAGED ? "holdfast source unmanage && " : "", k->address);
         }
@@ -211,7 +211,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
     }
     if (gate && may_open && k.uuid[0] && strcmp(k.uuid, s->uuid) != 0) {
         events_restore(
-            r, s, NULL); /* it was recovered, and a replay disables the events that it alters */
+            r, s, nullptr); /* it was recovered, and a replay disables the events that it alters */
     } else if (gate && may_open) {
         events_start_scheduler(r, s);
     }
@@ -229,7 +229,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
         }
         run_recover(r, attempt, "it is unknown whether the source has tables that are not InnoDB");
         server_limit_selects(r, s, 0);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     return reopening == REOPEN_WRITES;
 }

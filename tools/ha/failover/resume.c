@@ -45,8 +45,8 @@ void resume_change(struct run *r)
     if (changes_unfinished(run_changes(r))) {
         resume_unfinished(r);
     } else {
-        json_str(&r->json, "protected", NULL);
-        json_str(&r->json, "change", NULL);
+        json_str(&r->json, "protected", nullptr);
+        json_str(&r->json, "change", nullptr);
         run_done(r, "No source change is unfinished.");
     }
 }

@@ -110,12 +110,12 @@ static void switchover_confirm_direct_replicas(struct run *r, struct change_runn
     if (server_logs_updates(r, &c->old)) {
         return;
     }
-    unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), NULL, 10);
+    unsigned long cluster_id = strtoul(run_setting(r, "cluster_server_id"), nullptr, 10);
     bool has_others = false;
     server_ask(r, &c->old, "%s", c->old.dialect.show_replicas);
     for (size_t i = 0; run_ok(r) && i < r->rows.nrows; i++) {
-        const char *text = result_value(&r->rows, i, 0, NULL);
-        unsigned long id = text ? strtoul(text, NULL, 10) : 0;
+        const char *text = result_value(&r->rows, i, 0, nullptr);
+        unsigned long id = text ? strtoul(text, nullptr, 10) : 0;
         has_others = has_others || (id != cluster_id && id != c->new.server_id);
     }
     if (!has_others) {
@@ -174,7 +174,7 @@ static void switchover_unblock_applier(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     struct waiting w = {.began = clock_seconds(), .timeout = STALLED_S};
     if (run_ok(r) && !(run_read_status_and_gtids(r) && replica_catch_up(r, s, &w, false)) &&
-        run_recover(r, attempt, NULL)) {
+        run_recover(r, attempt, nullptr)) {
         read_only_unblock_applier(r, s);
     }
 }
@@ -193,7 +193,7 @@ static void switchover_check_disk(struct run *r, struct server *s)
 static void switchover_fill_harmless(struct run *r, struct change_runner *c)
 {
     LOCAL_GTIDS(own) = run_ok(r) && c->new.dialect.has_gtid_sets ? inspect_errant(r, &c->new)
-                                                                 : NULL;
+                                                                 : nullptr;
     if (own && !gtid_set_is_empty(own)) {
         switchover_await_caught_up(r, &c->new); /* if it lags, nothing may be changed */
         errant_fill(r, &c->old, own);
@@ -244,7 +244,7 @@ void switchover_run(struct run *r, const struct candidate_options *options)
 
     switchover_check_old(r, &c.old, options->kills);
     switchover_confirm_direct_replicas(r, &c);
-    replica_find_node(r, &c.old, NULL, &node);
+    replica_find_node(r, &c.old, nullptr, &node);
     switchover_confirm_option_files(r, &c);
     if (options->kills) {
         switchover_unblock_applier(r, &c.new);

@@ -21,7 +21,7 @@ enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
 static void ask_choose_hosts(const struct asker *a)
 {
     LOCAL_BUF(hosts, NODE_LIST_MAX);
-    LOCAL_STR(path) = a->dir ? server_config_path(a->dir, GATE_HOSTS_FILE, "") : NULL;
+    LOCAL_STR(path) = a->dir ? server_config_path(a->dir, GATE_HOSTS_FILE, "") : nullptr;
     if (path && !a->uses_name[a->at] && !input_read_path(path, &hosts)) {
         setenv(KNOWN_HOSTS_VARIABLE, buf_cstr(&hosts), 1);
     } else if (path) {
@@ -169,10 +169,10 @@ bool ask_state(struct asker *a, struct standing *state)
     state->may_relax = value_is_yes(rows_text(&answer, 0, SERVER_May_relax));
     snprintf(state->note, sizeof state->note, "%s", rows_text(&answer, 0, SERVER_Durability_note));
     snprintf(state->doubt, sizeof state->doubt, "%s", rows_text(&answer, 0, SERVER_Doubt));
-    state->replaced_by = strtoull(rows_text(&answer, 0, SERVER_Replaced_by), NULL, 10);
+    state->replaced_by = strtoull(rows_text(&answer, 0, SERVER_Replaced_by), nullptr, 10);
     snprintf(state->acked_file, sizeof state->acked_file, "%s",
              rows_text(&answer, 0, SERVER_Acked_file));
-    state->acked_position = strtoull(rows_text(&answer, 0, SERVER_Acked_position), NULL, 10);
+    state->acked_position = strtoull(rows_text(&answer, 0, SERVER_Acked_position), nullptr, 10);
     return true;
 }
 

@@ -119,7 +119,7 @@ static int feeder_take_message(struct feeder *f, struct conn *conn, const struct
     }
     pthread_mutex_unlock(&f->lock);
     if (must_kill) {
-        (void)syscall(SYS_pidfd_send_signal, f->server->fd, SIGKILL, NULL, 0);
+        (void)syscall(SYS_pidfd_send_signal, f->server->fd, SIGKILL, nullptr, 0);
         report_warn("killed the server: it is not the source, and its barrier held a commit");
     }
     return reports ? conn_feed_send(conn, &answer, em) : 0;
@@ -132,13 +132,13 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
 {
     struct feeder *f = t->feeder;
     pthread_mutex_lock(&f->lock);
-    LOCAL_STR(certificates) = f->certificates ? mem_str(f->certificates) : NULL;
+    LOCAL_STR(certificates) = f->certificates ? mem_str(f->certificates) : nullptr;
     LOCAL_STR(ip) = mem_str(t->ip);
     struct host_passwords passwords = f->passwords;
     t->rotations = f->rotations;
     pthread_mutex_unlock(&f->lock);
     struct conn_opts opts = {.addr = t->node,
-                             .ip = ip[0] ? ip : NULL,
+                             .ip = ip[0] ? ip : nullptr,
                              .user = f->account->user ? f->account->user : "root",
                              .password = f->account->password,
                              .tls_mode = tls_choice_mode(&f->account->tls),
@@ -149,7 +149,7 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
     int rv = host_password_log_in(&passwords, &opts, conn, refused, em);
     double began = clock_seconds();
     if (rv && opts.ip && began >= t->lookup_at) { /* the name may have moved */
-        opts.ip = NULL;
+        opts.ip = nullptr;
         rv = host_password_log_in(&passwords, &opts, conn, refused, em);
         /* While this thread waits for a silent name server, it misses the return of its node. */
         t->lookup_at = rv == E_NOTFOUND ? began + LOOKUP_PAUSES * (clock_seconds() - began) : 0;
@@ -220,7 +220,7 @@ static void *feeder_serve_node(void *arg)
         unsigned max_ms = refused ? DENIED_MS : RETRY_MAX_MS;
         pause_ms = 2 * pause_ms < max_ms ? 2 * pause_ms : max_ms;
     } while (feeder_keeps_thread(t));
-    return NULL;
+    return nullptr;
 }
 
 /* ---- the list of nodes ---- */
@@ -253,7 +253,7 @@ static void feeder_store_ips(struct run *r, struct feeder *f)
 
 static void feeder_list_node(struct feeder *f, const struct env_addr *node, const char *stored_ips)
 {
-    struct feed_thread *unused = NULL;
+    struct feed_thread *unused = nullptr;
     for (size_t i = 0; i < sizeof f->threads / sizeof *f->threads; i++) {
         struct feed_thread *t = &f->threads[i];
         if (t->runs && t->node.port == node->port && !strcmp(t->node.host, node->host)) {
@@ -266,7 +266,7 @@ static void feeder_list_node(struct feeder *f, const struct env_addr *node, cons
     if (unused) { /* otherwise the next read of the list tries again */
         *unused = (struct feed_thread){.feeder = f, .is_listed = true, .node = *node};
         feeder_recall_ip(stored_ips, unused);
-        unused->runs = !pthread_create(&thread, NULL, feeder_serve_node, unused) &&
+        unused->runs = !pthread_create(&thread, nullptr, feeder_serve_node, unused) &&
                        !pthread_detach(thread);
     }
 }
@@ -306,7 +306,7 @@ static void feeder_read_list(struct feeder *f, const struct guard_memory *memory
         f->passwords = passwords;
     }
     mem_free(f->certificates);
-    f->certificates = list.len ? mem_str(buf_cstr(&list)) : NULL;
+    f->certificates = list.len ? mem_str(buf_cstr(&list)) : nullptr;
     for (size_t i = 0; i < sizeof f->threads / sizeof *f->threads; i++) {
         f->threads[i].is_listed = false;
     }
@@ -321,7 +321,7 @@ static void feeder_read_list(struct feeder *f, const struct guard_memory *memory
 /* MySQL gets its plugin while it runs, so the search continues. */
 static void feeder_find_page(struct feeder *f)
 {
-    struct page *page = f->page ? NULL : barrier_attach(f->server->pid);
+    struct page *page = f->page ? nullptr : barrier_attach(f->server->pid);
     if (!page) {
         return;
     }

@@ -120,7 +120,7 @@ static bool gate_try_rewind(struct gate *g)
     if (decided && !g->rewound) {
         run_fail(g->r, rewind.failure.name, "%s", rewind.failure.text);
     }
-    run_recover(&rewind, attempt, NULL);
+    run_recover(&rewind, attempt, nullptr);
     LOCAL_BUF(unused, RUN_TEXT_MAX);
     run_end(&rewind, &unused);
     return decided;
@@ -166,7 +166,7 @@ static void gate_report_refusal(struct gate *g, struct attempt attempt)
         mem_printf("%.*s%s", (int)(n < REFUSAL_MAX ? n : REFUSAL_MAX), refusal.text,
                    g->not_rebuilt + (g->not_rebuilt[0] && n && refusal.text[n - 1] == '.'));
     sql_literal(&literal, "", reason);
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     bool told = false;
     for (size_t i = 0; !told && i <= g->asker->n; i++) {
         told = ask_alter(g->asker, "REFUSED TO START %s", buf_cstr(&literal));
@@ -242,7 +242,7 @@ static bool gate_report_loss(struct gate *g, struct standing *state)
 {
     return ask_state(g->asker, state) &&
            (state->durability != SYNC_RELAXED ||
-            (ask_tell_durability(g->asker, NULL, SYNC_UNRECOVERED, "") &&
+            (ask_tell_durability(g->asker, nullptr, SYNC_UNRECOVERED, "") &&
              ask_state(g->asker, state)));
 }
 
@@ -377,7 +377,7 @@ static void gate_write_start(struct gate *g)
         run_fail(g->r, ERROR_system_error,
                  "cannot generate a password: no random numbers are available");
     }
-    local_news_keep(g->r, g->s, g->role ? NULL : &g->news);
+    local_news_keep(g->r, g->s, g->role ? nullptr : &g->news);
     if (g->crashed) {
         local_binlog_note_recovery(g->r, g->s);
     }
@@ -436,7 +436,7 @@ void gate_pass(struct run *r, struct local_server *s)
     }
     run_break_for_test("gate");
     gate_write_start(&g);
-    r->last_resort = NULL;
+    r->last_resort = nullptr;
     json_u64(&r->json, "server_id", s->server_id);
     json_str(&r->json, "role", g.role);
     json_bool(&r->json, "crashed", g.crashed);

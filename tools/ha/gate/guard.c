@@ -58,7 +58,7 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
     }
     struct start_news news = local_news_read(s);
     if (news.untold && ask_tell_start(a, "STARTED", s, news)) {
-        local_news_keep(a->r, s, NULL);
+        local_news_keep(a->r, s, nullptr);
     }
     local_strict_set(a->r, s, state->strict_gtids);
     local_armed_set(a->r, s, state->keeps_barrier);
@@ -135,9 +135,9 @@ static void guard_check_writes(struct asker *a, const struct local_server *s, st
     if (w->cursor.is_encrypted) {
         struct attempt attempt = run_attempt(a->r);
         local_writes_ask(a->r, s, &w->seen, &w->pending);
-        w->cannot_ask =
-            run_recover(a->r, attempt,
-                        w->cannot_ask ? NULL : "the guard cannot watch the encrypted binlog yet");
+        w->cannot_ask = run_recover(
+            a->r, attempt,
+            w->cannot_ask ? nullptr : "the guard cannot watch the encrypted binlog yet");
     }
     if (w->pending.text[0] && (guard_answer_write(a, s, w) || w->reports >= REPORTS_MAX)) {
         w->reports = 0;
@@ -180,7 +180,7 @@ static bool guard_arm_after_start(struct run *r, const struct local_server *s,
     if (local_server_log_in(r, s, &session) && (page || (page = barrier_attach(p->pid)))) {
         barrier_arm_unasked(page);
     }
-    return !run_recover(r, attempt, NULL);
+    return !run_recover(r, attempt, nullptr);
 }
 
 static void guard_renew_password(struct run *r, struct errmsg *said)
@@ -254,15 +254,15 @@ void guard_watch(struct run *r, const struct local_server *s, const struct local
         }
         run_recover(a->r, attempt, "the guard continues");
         if (!failures || (failures > 1 && clock_seconds() >= heard_at + SILENCE_S)) {
-            relax_follow(&worker, a, s, p, failures ? NULL : &state);
+            relax_follow(&worker, a, s, p, failures ? nullptr : &state);
         }
         schema_sync_follow(&schemas, s);
         if (clock_seconds() >= expire_at) {
             recovery_expire_files(a->r, s);
-            run_recover(a->r, attempt, NULL);
+            run_recover(a->r, attempt, nullptr);
             expire_at = clock_seconds() + EXPIRE_S;
         }
-    } while (guard_pause(s, p, state.forbids_writes && !failures ? &writes : NULL,
+    } while (guard_pause(s, p, state.forbids_writes && !failures ? &writes : nullptr,
                          a->denied ? DENIED_MS : ASK_MS));
     gtid_set_free(writes.seen);
     schema_sync_stop(&schemas);

@@ -63,14 +63,15 @@ static bool install_log_in(struct run *r, const struct local_server *s, struct s
     }
     struct attempt attempt = run_attempt(r);
     if (!local_server_connect(r, s, session)) {
-        run_recover(r, attempt, NULL);
-        server_prepare_login_without_node(r, (struct server_list){NULL, 0});
+        run_recover(r, attempt, nullptr);
+        server_prepare_login_without_node(r, (struct server_list){nullptr, 0});
         local_server_connect(r, s, session);
     }
     char dir[PATH_MAX];
     if (!realpath(server_value(r, session, "SELECT @@GLOBAL.datadir"), dir) ||
         strcmp(dir, s->dir) != 0 ||
-        strtoul(server_value(r, session, "SELECT @@GLOBAL.server_id"), NULL, 10) != s->server_id) {
+        strtoul(server_value(r, session, "SELECT @@GLOBAL.server_id"), nullptr, 10) !=
+            s->server_id) {
         run_fail(r, ERROR_wrong_data_directory,
                  "the server at %s does not have the datadir %s and the server_id %" PRIu32
                  ". Name its configuration file with --server-config FILE",
@@ -105,7 +106,7 @@ static bool install_check_server(struct run *r, const struct local_server *s, st
         return run_fail(
             r, ERROR_server_unsupported,
             "managed mode does not support a server that %s; use protected mode, which needs no gate",
-            policy_managed_obstacle(&session->dialect, NULL, NULL).text);
+            policy_managed_obstacle(&session->dialect, nullptr, nullptr).text);
     }
     /* A used-up token only repeats an installation, which has passed these checks. */
     return e->cluster.is_used_up ||
@@ -212,7 +213,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     }
     bool is_missing = r->options.dry_run && access(dir, F_OK);
     if (!r->options.dry_run) {
-        (void)file_make_directory(dir, 0755, NULL);
+        (void)file_make_directory(dir, 0755, nullptr);
     }
     if (is_missing) {
         snprintf(absolute, sizeof absolute, "%s", dir);
@@ -234,7 +235,7 @@ void gate_install_files(struct run *r, struct local_server *s, const struct toke
     if (!r->options.dry_run && !local_server_is_remembered(s)) {
         local_server_remember(r, s);
     }
-    install_finish(r, s, NULL);
+    install_finish(r, s, nullptr);
 }
 
 void gate_install(struct run *r, struct local_server *s, const struct token *token,
@@ -296,11 +297,11 @@ static void uninstall_tell_cluster(struct run *r, const struct installation *in)
 {
     /* The credentials name a file and addresses. If they are missing, nothing of them is used. */
     struct owner owner;
-    (void)owner_find(in->credentials, &owner, NULL);
+    (void)owner_find(in->credentials, &owner, nullptr);
     AS_OWNER(owner);
-    LOCAL_ASKER(a) = ask_begin(r, (uint32_t)strtoul(in->server_id, NULL, 10));
+    LOCAL_ASKER(a) = ask_begin(r, (uint32_t)strtoul(in->server_id, nullptr, 10));
     struct standing state;
-    run_show(r, NULL, "ALTER SERVER %s GATE OFF", in->server_id);
+    run_show(r, nullptr, "ALTER SERVER %s GATE OFF", in->server_id);
     if (run_ok(r) && !r->options.dry_run &&
         (!ask_state_of_any(&a, &state) || !ask_alter(&a, "GATE OFF"))) {
         report_warn(
@@ -316,9 +317,9 @@ static struct page *uninstall_find_barrier(struct run *r, const struct installat
     struct local_options options = systemd_local_options(in);
     struct attempt attempt = run_attempt(r);
     local_server_find(r, &options, &s);
-    if (run_recover(r, attempt, NULL)) {
+    if (run_recover(r, attempt, nullptr)) {
         snprintf(s.dir, sizeof s.dir, "%s", in->data_dir);
-        (void)owner_find(s.dir, &s.user, NULL);
+        (void)owner_find(s.dir, &s.user, nullptr);
         s.dialect.locks_aria_log = local_server_locker(&s) <= 0;
     }
     AS_OWNER(s.user);
@@ -383,13 +384,13 @@ static void uninstall_remove(struct run *r, const struct installation *in)
         "Two accounts remain, and their passwords are unknown: " GATE_LOCAL_USER
         "@localhost on the server, and gate_%s on the nodes. Before another install, run on a node: holdfast user drop gate_%s",
         in->server_id, in->server_id);
-    json_str(&r->json, NULL, in->unit);
+    json_str(&r->json, nullptr, in->unit);
 }
 
 void gate_uninstall(struct run *r, const struct local_options *options, const char *unit,
                     void (*use_credentials)(void *arg, const char *path), void *arg)
 {
-    LOCAL_STR(name) = unit ? systemd_unit_name(unit) : NULL;
+    LOCAL_STR(name) = unit ? systemd_unit_name(unit) : nullptr;
     struct installation in;
     size_t n = 0;
     glob_t found;

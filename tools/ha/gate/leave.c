@@ -34,7 +34,7 @@ static bool leave_is_copy(struct asker *a, const struct local_server *s)
     struct attempt attempt = run_attempt(a->r);
     local_server_log_in(a->r, s, &session);
     local_server_take_lock(a->r, &session, lock);
-    return !run_recover(a->r, attempt, NULL) && ask_is_other_server(a, lock);
+    return !run_recover(a->r, attempt, nullptr) && ask_is_other_server(a, lock);
 }
 
 /* Returns false if the server's role is unknown. */
@@ -93,7 +93,7 @@ static bool leave_stop_commits(struct run *r, const struct local_server *s)
     struct attempt attempt = run_attempt(r);
     /* A long statement is no reason for a crash: the shutdown would end its session anyway. But a
      * commit that waits for its ACK must not be killed, because it would take effect. */
-    if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, NULL)) {
+    if (!leave_set_read_only(r, &session) && session.conn && run_recover(r, attempt, nullptr)) {
         if (semi_sync_count(r, &session).waiting || barrier_read(page).is_holding) {
             return run_fail(r, ERROR_commits_wait, "commits are waiting for an ACK");
         }
@@ -137,7 +137,7 @@ static void leave_last_resort(struct run *r, void *arg)
     r->last_resort = leave_kill;
     leave_stop_commits(r, l->s);
     if (run_recover(r, attempt, "cannot stop the server's commits") &&
-        !leave_is_harmless(l->s, NULL)) {
+        !leave_is_harmless(l->s, nullptr)) {
         leave_kill(r, arg);
     }
 }
@@ -164,7 +164,7 @@ void gate_leave(struct run *r, const struct local_server *s)
         run_recover(r, attempt, "the guard may kill the server during its shutdown");
         run_done(r, "The server may stop: no commit is waiting for an ACK.");
     } else if (run_recover(r, attempt, "cannot stop the server's commits") &&
-               leave_is_harmless(s, known ? &state : NULL)) {
+               leave_is_harmless(s, known ? &state : nullptr)) {
         run_done(r, "The server may stop: it has written nothing since it last replicated.");
     } else {
         killed = local_process_kill(r, &p);
@@ -173,7 +173,7 @@ void gate_leave(struct run *r, const struct local_server *s)
             r,
             "The server was killed with SIGKILL, because SIGTERM could answer commits that have no ACK.");
     }
-    r->last_resort = NULL;
-    json_str(&r->json, "role", known ? SERVER_ROLE_NAMES[state.role] : NULL);
+    r->last_resort = nullptr;
+    json_str(&r->json, "role", known ? SERVER_ROLE_NAMES[state.role] : nullptr);
     json_bool(&r->json, "killed", killed);
 }

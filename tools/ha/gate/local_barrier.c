@@ -51,7 +51,7 @@ static char *barrier_plugin_link(const char *plugin_dir)
                               dir[strlen(dir) - 1] == '/' ? "" : "/");
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The server has named the directory, so root acts there only as its owner. */
@@ -61,7 +61,7 @@ static void barrier_link_plugin(struct run *r, const char *link)
     LOCAL_STR(dir) = mem_printf("%.*s", (int)(strrchr(link, '/') - link), link);
     char target[PATH_MAX] = "";
     struct owner owner;
-    (void)owner_find(dir, &owner, NULL);
+    (void)owner_find(dir, &owner, nullptr);
     AS_OWNER(owner);
     if (readlink(link, target, sizeof target - 1) > 0 && !strcmp(target, library)) {
         return;
@@ -76,7 +76,7 @@ static void barrier_link_plugin(struct run *r, const char *link)
 
 void barrier_provide_plugin(struct run *r, const struct local_server *s, const char *plugin_dir)
 {
-    LOCAL_STR(link) = s->dialect.preloads_barrier ? NULL : barrier_plugin_link(plugin_dir);
+    LOCAL_STR(link) = s->dialect.preloads_barrier ? nullptr : barrier_plugin_link(plugin_dir);
     struct attempt attempt = run_attempt(r);
     if (link && run_ok(r)) {
         barrier_link_plugin(r, link);
@@ -107,13 +107,13 @@ struct page *barrier_attach(pid_t server)
             !barrier_is_of_server(&segment, server)) {
             continue;
         }
-        struct page *page = shmat(id, NULL, 0);
+        struct page *page = shmat(id, nullptr, 0);
         if ((intptr_t)page != -1 && page->magic == PAGE_MAGIC) {
             return page;
         }
         (void)shmdt(page);
     }
-    return NULL;
+    return nullptr;
 }
 
 void barrier_detach(struct page **page)
@@ -121,7 +121,7 @@ void barrier_detach(struct page **page)
     if (*page) {
         (void)shmdt(*page);
     }
-    *page = NULL;
+    *page = nullptr;
 }
 
 static void barrier_wake(struct page *page)

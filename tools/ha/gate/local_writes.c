@@ -40,13 +40,13 @@ static const uint8_t *window_get(struct window *w, uint64_t offset, size_t n)
         w->offset = offset;
         w->n = got > 0 ? (size_t)got : 0;
     }
-    return offset + n <= w->offset + w->n ? w->bytes + (offset - w->offset) : NULL;
+    return offset + n <= w->offset + w->n ? w->bytes + (offset - w->offset) : nullptr;
 }
 
 static bool window_header(struct window *w, uint64_t offset, struct event_header *h)
 {
     const uint8_t *bytes = window_get(w, offset, EVENT_HEADER_SIZE);
-    return bytes && !event_peek(bytes, EVENT_HEADER_SIZE, h, NULL);
+    return bytes && !event_peek(bytes, EVENT_HEADER_SIZE, h, nullptr);
 }
 
 static bool writes_read_format(struct window *w, struct binlog_cursor *at, struct event_format *f)
@@ -56,7 +56,7 @@ static bool writes_read_format(struct window *w, struct binlog_cursor *at, struc
     at->is_encrypted = bytes && !memcmp(bytes, EVENT_MAGIC_ENCRYPTED, EVENT_MAGIC_SIZE);
     if (at->is_encrypted || !window_header(w, EVENT_MAGIC_SIZE, &h) || h.size > EVENT_FORMAT_MAX ||
         !(bytes = window_get(w, EVENT_MAGIC_SIZE, h.size)) ||
-        event_format_read(bytes, h.size, f, NULL)) {
+        event_format_read(bytes, h.size, f, nullptr)) {
         return false;
     }
     at->is_encrypted = window_header(w, EVENT_MAGIC_SIZE + h.size, &h) &&
@@ -78,10 +78,10 @@ static bool writes_judge(struct window *w, const struct event_format *f,
 {
     LOCAL_BUF(what, RUN_TEXT_MAX);
     struct event_gtid first = {.flags = 0};
-    const uint8_t *event = h->size <= EVENT_MAX ? window_get(w, at->offset, h->size) : NULL;
+    const uint8_t *event = h->size <= EVENT_MAX ? window_get(w, at->offset, h->size) : nullptr;
     if (event_is_gtid(h->type)) {
-        at->in_local = event && !event_crc_check(f, event, h->size, NULL) &&
-                       !event_gtid_read(f, event, h->size, &first, NULL);
+        at->in_local = event && !event_crc_check(f, event, h->size, nullptr) &&
+                       !event_gtid_read(f, event, h->size, &first, nullptr);
         at->gtid = first.gtid;
         return false;
     }
@@ -101,7 +101,7 @@ static uint64_t writes_fingerprint(struct window *w, uint64_t offset)
 {
     uint64_t print = 0;
     const uint8_t *bytes = offset < sizeof print
-                               ? NULL
+                               ? nullptr
                                : window_get(w, offset - sizeof print, sizeof print);
     if (bytes) {
         memcpy(&print, bytes, sizeof print);

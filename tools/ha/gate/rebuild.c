@@ -63,7 +63,7 @@ static bool rebuild_has_late_file_change(const struct local_server *s)
     double since = rebuild_modified_at(binlog) - UNLOGGED_S;
     bool found = false;
     glob_t files = {};
-    (void)glob(pattern, 0, NULL, &files);
+    (void)glob(pattern, 0, nullptr, &files);
     for (size_t i = 0; binlog && i < files.gl_pathc; i++) {
         found |= rebuild_modified_at(files.gl_pathv[i]) > since;
         *strrchr(files.gl_pathv[i], '/') = 0;
@@ -109,12 +109,13 @@ static char *rebuild_read_record(const struct local_server *s, uint64_t change)
     char *result;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return NULL;
+        return nullptr;
     }
     (void)flock(fd, LOCK_SH);
     (void)input_read_all(fd, &text);
     close(fd);
-    return strtoull(buf_cstr(&text), &result, 10) == change && *result ? mem_str(result + 1) : NULL;
+    return strtoull(buf_cstr(&text), &result, 10) == change && *result ? mem_str(result + 1)
+                                                                       : nullptr;
 }
 
 static bool rebuild_request(struct run *r, const struct local_server *s, uint64_t change)

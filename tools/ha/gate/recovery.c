@@ -89,7 +89,7 @@ static bool recovery_read_stored_gtids(struct recovery_run *c)
                    tag[0] ? ":" : "", tag, run_cell(r, i, "interval_start"),
                    run_cell(r, i, "interval_end"));
     }
-    if (!server_look(r, c->s) || gtid_set_parse(stored, buf_cstr(&text), text.len, NULL)) {
+    if (!server_look(r, c->s) || gtid_set_parse(stored, buf_cstr(&text), text.len, nullptr)) {
         return run_fail(r, ERROR_recovery_failed, "cannot read mysql.gtid_executed");
     }
     (void)gtid_set_subtract(stored, c->s->has);
@@ -101,7 +101,7 @@ static bool recovery_check_server(struct recovery_run *c)
     struct run *r = c->r;
     LOCAL_BUF(skipping, RUN_TEXT_MAX);
     LOCAL_BUF(table, RUN_TEXT_MAX);
-    LOCAL_GTIDS(errant) = gtid_lacking(c->s->has, r->held, NULL);
+    LOCAL_GTIDS(errant) = gtid_lacking(c->s->has, r->held, nullptr);
     c->has_diverged = !gtid_set_is_empty(errant);
     recovery_require_none(c, errant, "it has committed transactions that the cluster is missing");
     durability_put_other_engine(r, c->s, &table);
@@ -173,7 +173,7 @@ static void recovery_scan_item(struct recovery_scan *scan, const struct log_item
 static bool recovery_fill_gaps(struct recovery_run *c)
 {
     struct run *r = c->r;
-    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, c->s->has, NULL);
+    LOCAL_GTIDS(lacking) = gtid_lacking(r->held, c->s->has, nullptr);
     LOCAL_GTIDS(gaps) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(rest) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(with_rows) = gtid_set_new(FLAVOUR_MYSQL);
@@ -189,7 +189,7 @@ static bool recovery_fill_gaps(struct recovery_run *c)
     LOCAL_STR(word) = mem_str(buf_cstr(&text));
     struct txn_names *names = txn_names_read(r, &word, 1);
     struct log_decoder *decoder =
-        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : NULL;
+        names ? log_decoder_open(r, &(struct log_start){.names = names}, false) : nullptr;
     for (struct log_item item; decoder && log_decoder_next(decoder, &item);) {
         recovery_scan_item(&scan, &item, gtid_set_contains(c->s->has, &item.txn->gtid));
     }
@@ -220,7 +220,7 @@ static bool recovery_remove_channel(struct recovery_run *c)
     server_ask(r, c->s, "STOP %s" FOR_CHANNEL, c->s->dialect.replica);
     server_ask(r, c->s, "RESET %s ALL" FOR_CHANNEL, c->s->dialect.replica);
     if (r->failure.number == NO_SUCH_CHANNEL) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     server_ask(r, c->s, "SET GLOBAL server_id = %" PRIu32, c->local->server_id);
     return local_server_remove(r, c->local, CA_FILE);
@@ -314,7 +314,7 @@ static bool recovery_log_in(struct recovery_run *c)
     for (double end = clock_seconds() + CONNECT_S;
          !local_server_log_in(c->r, c->local, c->s) && clock_seconds() < end; usleep(POLL_US)) {
         server_close(c->s);
-        run_recover(c->r, attempt, NULL);
+        run_recover(c->r, attempt, nullptr);
     }
     c->s->extra_time = SLOW_S;
     return run_ok(c->r);
@@ -332,7 +332,7 @@ bool recovery_replay(struct run *r, const struct local_server *s)
     if (recovery_remove_channel(&c) && run_read_changes(r) && run_read_status_and_gtids(r) &&
         recovery_read_stored_gtids(&c) && recovery_check_server(&c) && recovery_fill_gaps(&c)) {
         CHECK(!c.has_diverged); /* a replay would bury the only copy of some commits */
-        schema_directories_repair(r, s->dir, &session, NULL);
+        schema_directories_repair(r, s->dir, &session, nullptr);
         recovery_create_channel(&c);
         recovery_start_channel(&c);
         recovery_await_end(&c);

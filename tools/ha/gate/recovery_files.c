@@ -28,7 +28,7 @@ static glob_t files_find(const char *path, ptrdiff_t n, const char *pattern)
         buf_printf(&escaped, "%s%c", strchr("*?[\\", path[i]) ? "\\" : "", path[i]);
     }
     buf_str(&escaped, pattern);
-    (void)glob(buf_cstr(&escaped), 0, NULL, &found);
+    (void)glob(buf_cstr(&escaped), 0, nullptr, &found);
     return found;
 }
 
@@ -44,7 +44,7 @@ static glob_t files_find_binlog(const struct unsynced *mark)
 
 static unsigned long files_number(const char *path)
 {
-    return strtoul(strrchr(path, '.') + 1, NULL, 10);
+    return strtoul(strrchr(path, '.') + 1, nullptr, 10);
 }
 
 struct binlog_head {
@@ -65,9 +65,9 @@ static bool files_read_head(const char *path, struct binlog_head *head)
     struct cur c = cur_of(head->bytes, n > 0 ? (size_t)n : 0);
     const uint8_t *magic = cur_bytes(&c, EVENT_MAGIC_SIZE);
     return cur_ok(&c) && !memcmp(magic, EVENT_MAGIC, EVENT_MAGIC_SIZE) &&
-           !event_peek(c.p, cur_left(&c), &head->header, NULL) &&
+           !event_peek(c.p, cur_left(&c), &head->header, nullptr) &&
            head->header.size <= cur_left(&c) &&
-           !event_format_read(c.p, head->header.size, &head->format, NULL);
+           !event_format_read(c.p, head->header.size, &head->format, nullptr);
 }
 
 bool recovery_was_bypassed(const struct unsynced *mark)
@@ -192,10 +192,10 @@ void recovery_expire_files(struct run *r, const struct local_server *s)
         server_value(
             r, &session,
             "SELECT @@binlog_expire_logs_seconds /*!80029 * @@binlog_expire_logs_auto_purge */"),
-        NULL, 10);
+        nullptr, 10);
     for (size_t i = 0; seconds > 0 && i < files.gl_pathc; i++) {
         struct stat st;
-        if (!stat(files.gl_pathv[i], &st) && st.st_mtime < time(NULL) - seconds) {
+        if (!stat(files.gl_pathv[i], &st) && st.st_mtime < time(nullptr) - seconds) {
             local_server_remove(r, s, files.gl_pathv[i]);
         }
     }

@@ -17,7 +17,7 @@ void recovery_remove_leftovers(struct run *r, const struct local_server *s, stru
     struct attempt attempt = run_attempt(r);
     local_server_log_in(r, s, &session);
     server_identify(r, &session);
-    if (run_recover(r, attempt, NULL)) {
+    if (run_recover(r, attempt, nullptr)) {
         return; /* it is still starting */
     }
     if (!l->is_done && schema_directories_repair(r, s->dir, &session, &l->started)) {

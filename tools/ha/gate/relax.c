@@ -51,7 +51,7 @@ static void relax_begin(struct asker *a, const struct local_server *s, pid_t ser
     if (dialect_is_read_only(server_value(r, &session, "SELECT @@GLOBAL.read_only"))) {
         run_fail(r, ERROR_server_read_only, "the server is read-only");
     }
-    if (run_ok(r) && !ask_tell_durability(a, NULL, SYNC_RELAXED, "")) {
+    if (run_ok(r) && !ask_tell_durability(a, nullptr, SYNC_RELAXED, "")) {
         run_fail(r, ERROR_step_refused, "%s", a->error);
     }
     if (unsynced_read(s).stage == UNSYNCED_NONE) {
@@ -85,7 +85,7 @@ void relax_end_now(struct run *r, const struct local_server *s, pid_t server)
             relax_end(r, s);
         }
     }
-    run_recover(r, attempt, is_relaxed ? "cannot restore the server's syncs" : NULL);
+    run_recover(r, attempt, is_relaxed ? "cannot restore the server's syncs" : nullptr);
 }
 
 void relax_end_after_exit(struct run *r, const struct local_server *s, pid_t ended)
@@ -123,7 +123,7 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
     struct attempt attempt = run_attempt(r);
     if (relax_lock(r, s, 0) < 0) {
         if (r->failure.name == ERROR_already_running) { /* `gate leave` is restoring the syncs */
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
         return;
     }
@@ -152,7 +152,7 @@ static void relax_work(struct asker *a, const struct local_server *s,
 {
     struct run *r = a->r;
     struct standing known = {.note = ""};
-    r->node->conn = NULL; /* that connection is the guard's */
+    r->node->conn = nullptr; /* that connection is the guard's */
     relax_take_step(a, s, server, may_relax);
     const char *note = run_ok(r) ? "" : r->failure.text;
     if (ask_state(a, &known)) {
@@ -207,7 +207,7 @@ void relax_stop_worker(struct relax_worker *w)
 {
     if (w->pid > 0) {
         kill(w->pid, SIGKILL);
-        waitpid(w->pid, NULL, 0);
+        waitpid(w->pid, nullptr, 0);
     }
     w->pid = 0;
 }

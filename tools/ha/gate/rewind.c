@@ -169,7 +169,7 @@ static void rewind_lock(struct rewind *w)
                (fcntl(fd, F_SETLK, &lock) || local_temporary_locker(w->dir, &w->config))) {
             /* A server that was just killed keeps its locks until its memory has been freed. */
             w->running = clock_seconds() > deadline;
-            (void)nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
+            (void)nanosleep(&(struct timespec){.tv_nsec = 20000000}, nullptr);
         }
     }
 }
@@ -225,7 +225,7 @@ static bool rewind_map(struct rewind *w, struct binlog_file *f)
     int fd = open(f->path, O_RDONLY | O_CLOEXEC);
     void *bytes = fd < 0 || fstat(fd, &st)
                       ? MAP_FAILED
-                      : mmap(NULL, (size_t)st.st_size + 1, PROT_READ, MAP_SHARED, fd, 0);
+                      : mmap(nullptr, (size_t)st.st_size + 1, PROT_READ, MAP_SHARED, fd, 0);
     if (rewind_io(w, bytes != MAP_FAILED, "read", f->path)) {
         f->bytes = bytes;
         f->n = (size_t)st.st_size;
@@ -246,7 +246,7 @@ static bool rewind_find_change(struct rewind *w)
         return run_fail(w->r, ERROR_binlog_damaged, "cannot rewind %s: %s." REBUILD, last->path,
                         em.text);
     }
-    if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), NULL, 10)) {
+    if (h.server_id == strtoul(run_status(w->r, STATUS_source_server_id), nullptr, 10)) {
         return run_fail(w->r, ERROR_is_source, MSG_STILL_THE_SOURCE);
     }
     w->change = changes_that_replaced(run_changes(w->r), h.server_id);
@@ -342,7 +342,7 @@ static bool rewind_read_tail(struct rewind *w)
     struct errmsg em;
     int rv = 0;
     w->tail.is_discarded = w->options->only_proves_unacknowledged;
-    w->tail.list = w->tail.is_discarded ? NULL : rewind_list_event;
+    w->tail.list = w->tail.is_discarded ? nullptr : rewind_list_event;
     w->tail.list_arg = w;
     for (size_t i = w->first; !rv && i < w->n_files && rewind_map(w, &w->files[i]); i++) {
         rv = tail_read_file(&w->tail, w->files[i].bytes, w->files[i].n,
@@ -353,7 +353,7 @@ static bool rewind_read_tail(struct rewind *w)
     }
     /* The server may have kept running after the cluster last saw it. If its semi-sync timeout can
      * have passed since then, the waiting commits may have returned to their clients. */
-    if (w->tail.found && (uint64_t)time(NULL) >= w->change->fenced_until) {
+    if (w->tail.found && (uint64_t)time(nullptr) >= w->change->fenced_until) {
         run_fail(w->r, ERROR_rewind_would_lose_commits, MSG_UNSEEN_PAST_TIMEOUT);
     }
     return run_ok(w->r);
@@ -364,7 +364,7 @@ static bool rewind_check_not_recovered(struct rewind *w)
     for (size_t i = w->first + w->tail.file; w->tail.transactions && i < w->n_files; i++) {
         const struct binlog_file *f = &w->files[i];
         struct event_header head;
-        if (!tail_read_head(f->bytes, f->n, &head, NULL) &&
+        if (!tail_read_head(f->bytes, f->n, &head, nullptr) &&
             local_binlog_is_recovered(w->dir, name_of_path(f->path), &head)) {
             return run_fail(w->r, ERROR_tail_not_rewindable, MSG_RECOVERY_HAS_BEGUN);
         }
@@ -398,8 +398,8 @@ static void rewind_write(struct rewind *w, const char *path, struct buf *content
               fd >= 0 && !stat(w->index_path, &like) &&
                   (!fchown(fd, like.st_uid, like.st_gid) ||
                    (errno == EPERM && like.st_uid == geteuid())) &&
-                  !fchmod(fd, like.st_mode & 0777) && !out_write(fd, content, NULL) && !fsync(fd) &&
-                  !close(fd),
+                  !fchmod(fd, like.st_mode & 0777) && !out_write(fd, content, nullptr) &&
+                  !fsync(fd) && !close(fd),
               "write", temporary);
     rewind_rename(w, temporary, path);
 }
@@ -461,7 +461,7 @@ static void rewind_rename_unlisted(struct rewind *w)
         return;
     }
     LOCAL_STR(next) = mem_printf("%.*s.%06lu", (int)(dot - last), last,
-                                 strtoul(dot + 1, NULL, 10) + 1);
+                                 strtoul(dot + 1, nullptr, 10) + 1);
     LOCAL_STR(kept) = rewind_kept_path(w, next, "");
     if (!access(next, F_OK)) {
         rewind_rename(w, next, kept);
@@ -515,8 +515,8 @@ static void rewind_cut(struct rewind *w)
 static void rewind_put_json(struct rewind *w)
 {
     struct json *j = &w->r->json;
-    const char *file = w->tail.found ? w->files[w->first + w->tail.file].path : NULL;
-    LOCAL_STR(saved) = file && !w->r->options.dry_run ? rewind_kept_path(w, file, "") : NULL;
+    const char *file = w->tail.found ? w->files[w->first + w->tail.file].path : nullptr;
+    LOCAL_STR(saved) = file && !w->r->options.dry_run ? rewind_kept_path(w, file, "") : nullptr;
     LOCAL_BUF(gtids, TEXT_MAX);
     if (file) {
         tail_print_gtids(&w->tail, &gtids);

@@ -27,7 +27,7 @@ static void schema_sync_directory(const char *dir, time_t since)
 {
     LOCAL_STR(pattern) = mem_printf("%s/{db.opt,*.par,.,..}", dir);
     glob_t files = {};
-    (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &files);
+    (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT, nullptr, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         const char *path = files.gl_pathv[i];
         int fd = schema_has_changed(path, since) ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
@@ -46,7 +46,7 @@ static bool schema_scan(const struct local_server *s, time_t since, bool syncs)
     LOCAL_STR(pattern) = mem_printf("%s/*/db.opt", s->dir);
     bool found = false;
     glob_t files = {};
-    (void)glob(pattern, GLOB_NOSORT, NULL, &files);
+    (void)glob(pattern, GLOB_NOSORT, nullptr, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         char *path = files.gl_pathv[i];
         bool has_new_options = schema_has_changed(path, since);
@@ -66,12 +66,12 @@ void schema_sync_follow(struct schema_sync *w, const struct local_server *s)
 {
     double began = clock_seconds();
     if (s->dialect.has_atomic_ddl || began < w->look_at ||
-        (w->pid > 0 && !waitpid(w->pid, NULL, WNOHANG))) {
+        (w->pid > 0 && !waitpid(w->pid, nullptr, WNOHANG))) {
         return;
     }
-    time_t since = w->since ? w->since : time(NULL) - WRITEBACK_S;
+    time_t since = w->since ? w->since : time(nullptr) - WRITEBACK_S;
     pid_t guard = getpid();
-    w->since = time(NULL) - 1; /* a file is written shortly after it is created */
+    w->since = time(nullptr) - 1; /* a file is written shortly after it is created */
     w->pid = 0;
     clock_t used = clock();
     bool has_changed = schema_scan(s, since, false);
@@ -87,7 +87,7 @@ void schema_sync_stop(struct schema_sync *w)
 {
     if (w->pid > 0) {
         kill(w->pid, SIGKILL);
-        waitpid(w->pid, NULL, 0);
+        waitpid(w->pid, nullptr, 0);
     }
     w->pid = 0;
 }

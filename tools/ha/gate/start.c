@@ -26,7 +26,7 @@ const char *const START_MODE_NAMES[START_MODES] = {[START_CLOSED] = "closed",
 
 unsigned long start_user_limit(const struct local_server *s)
 {
-    long limit = strtol(s->config.max_user_connections, NULL, 10);
+    long limit = strtol(s->config.max_user_connections, nullptr, 10);
     return limit > 0 ? (unsigned long)limit : 0;
 }
 

@@ -62,7 +62,7 @@ static const char *stopped_choose_options(struct run *r, struct local_server *s)
 /* Returns the offset of SECTION in the option file, or the size of that file. */
 static size_t stopped_read_options(struct run *r, const struct installation *in, struct buf *text)
 {
-    if (!file_read_config(in->option_file, text, NULL)) {
+    if (!file_read_config(in->option_file, text, nullptr)) {
         run_fail(r, ERROR_file_error, "cannot read %s: %s", in->option_file, strerror(errno));
     }
     const char *all = buf_cstr(text), *section = strstr(all, SECTION);

@@ -44,7 +44,7 @@ struct supervisor {
 
 static bool child_runs(struct child *c)
 {
-    if (c->pid > 0 && waitpid(c->pid, NULL, WNOHANG)) {
+    if (c->pid > 0 && waitpid(c->pid, nullptr, WNOHANG)) {
         c->pid = 0;
     }
     return c->pid > 0;
@@ -143,15 +143,15 @@ static void supervisor_attend_server(struct supervisor *v)
         clock_sleep(LOOK_MS);
     }
     child_kill(&v->watcher);
-    while (waitpid(-1, NULL, WNOHANG) > 0) {
+    while (waitpid(-1, nullptr, WNOHANG) > 0) {
     }
 }
 
 void gate_guard(struct run *r, const struct local_server *s, int until)
 {
     struct supervisor v = {.r = r};
-    v.memory = mmap(NULL, sizeof *v.memory, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
-                    0);
+    v.memory = mmap(nullptr, sizeof *v.memory, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
+                    -1, 0);
     if (v.memory == MAP_FAILED) {
         run_fail(r, ERROR_system_error, "cannot start the guard: %s", strerror(errno));
         return;

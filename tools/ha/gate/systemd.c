@@ -121,7 +121,8 @@ char *systemd_preload_path(const struct installation *in)
 struct local_options systemd_local_options(const struct installation *in)
 {
     return (struct local_options){.data_dir = in->data_dir,
-                                  .server_config = in->server_config[0] ? in->server_config : NULL};
+                                  .server_config = in->server_config[0] ? in->server_config
+                                                                        : nullptr};
 }
 
 static char *systemd_drop_in_path(const struct installation *in)
@@ -135,14 +136,14 @@ static char *systemd_unit_of(pid_t pid)
     LOCAL_STR(path) = mem_printf("/proc/%d/cgroup", (int)pid);
     LOCAL_BUF(text, TEXT_MAX);
     if (input_read_path(path, &text) || !buf_cstr(&text)[0]) {
-        return NULL;
+        return nullptr;
     }
     for (char *rest = (char *)text.data, *line; (line = strsep(&rest, "\n"));) {
         if (strstr(line, "/system.slice/") && ends_with(line, SERVICE)) {
             return mem_str(strrchr(line, '/') + 1);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 char *systemd_service_of(struct run *r, pid_t pid)
@@ -150,13 +151,13 @@ char *systemd_service_of(struct run *r, pid_t pid)
     LOCAL_STR(unit) = systemd_unit_of(pid);
     char path[PATH_MAX];
     if (!unit || !systemd_is_running() || !program_find("systemctl", path)) {
-        return NULL;
+        return nullptr;
     }
-    const char *argv[] = {path, "show", "--value", "--property=MainPID", "--", unit, NULL};
+    const char *argv[] = {path, "show", "--value", "--property=MainPID", "--", unit, nullptr};
     LOCAL_PROGRAM(p) =
         program_start(r, &(struct program_options){argv, .owner = {geteuid(), getegid()}});
-    const char *line = program_wait(r, p) ? program_read_line(p) : NULL;
-    return line && strtol(line, NULL, 10) == pid ? mem_str(unit) : NULL;
+    const char *line = program_wait(r, p) ? program_read_line(p) : nullptr;
+    return line && strtol(line, nullptr, 10) == pid ? mem_str(unit) : nullptr;
 }
 
 static bool systemd_check_word(struct run *r, const char *word)
@@ -219,7 +220,7 @@ bool systemd_read_drop_in(struct run *r, const char *path, struct installation *
 void systemd_find_drop_ins(glob_t *found)
 {
     *found = (glob_t){};
-    (void)glob(SYSTEMD_DIR "/*.service.d/" SYSTEMD_DROP_IN, 0, NULL, found);
+    (void)glob(SYSTEMD_DIR "/*.service.d/" SYSTEMD_DROP_IN, 0, nullptr, found);
 }
 
 bool systemd_read_unit(struct run *r, const char *unit, struct installation *in)
@@ -233,7 +234,7 @@ bool systemd_read_unit(struct run *r, const char *unit, struct installation *in)
 void systemd_make_directory_of(const char *path)
 {
     LOCAL_STR(dir) = directory_of(path);
-    (void)file_make_directory(dir, 0755, NULL);
+    (void)file_make_directory(dir, 0755, nullptr);
 }
 
 static bool systemd_write(struct run *r, const char *path, struct buf *content)
@@ -269,9 +270,9 @@ static bool systemd_set_include(struct run *r, const struct installation *in, bo
     /* The owner of the directory gets the new file, and so must be able to read the old one. */
     LOCAL_STR(dir) = directory_of(in->included_from);
     struct owner owner;
-    (void)owner_find(dir, &owner, NULL);
+    (void)owner_find(dir, &owner, nullptr);
     AS_OWNER(owner);
-    if (stat(in->included_from, &st) || !file_read_config(in->included_from, &old, NULL)) {
+    if (stat(in->included_from, &st) || !file_read_config(in->included_from, &old, nullptr)) {
         return (!wanted && errno == ENOENT) || run_fail(r, ERROR_file_error, "cannot read %s: %s",
                                                         in->included_from, strerror(errno));
     }
@@ -330,7 +331,7 @@ bool systemd_add_options(struct run *r, const struct local_server *s, struct ins
     }
     /* Whoever can change the configuration must not choose a directory for root to write in. */
     if (s->config.last_include_dir[0] && file_resolve(s->config.last_include_dir, dir) &&
-        !owner_find(dir, &owner, NULL) && (!s->config.author || s->config.author == owner.uid)) {
+        !owner_find(dir, &owner, nullptr) && (!s->config.author || s->config.author == owner.uid)) {
         if (!systemd_write_options(r, s, dir, "zz-" GATE_NAME ".cnf", in) ||
             systemd_options_win(r, s)) {
             return run_ok(r);
@@ -409,7 +410,7 @@ static void systemd_add_rebuild_units(struct run *r, struct installation in)
         HEADING
         "[Unit]\nDescription=Holdfast's rebuild of %s\nDocumentation=man:holdfast(1)\n\n[Service]\n",
         in.unit);
-    LOCAL_STR(environment) = backup_host_path(NULL, "environment");
+    LOCAL_STR(environment) = backup_host_path(nullptr, "environment");
     buf_printf(&text, "EnvironmentFile=-%s\n", environment);
     in.credentials[0] = 0; /* root must not obey a file of the server's user */
     systemd_put_command(r, &in, "ExecStart=", "rebuild", &text);
@@ -424,7 +425,7 @@ static void systemd_put_nodes(struct buf *text)
     LOCAL_STR(pattern) = mem_printf("%s/*.conf", etc);
     glob_t found = {};
     buf_str(text, " holdfast" SERVICE);
-    (void)glob(pattern, 0, NULL, &found);
+    (void)glob(pattern, 0, nullptr, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         const char *name = strrchr(found.gl_pathv[i], '/') + 1;
         if (strcmp(found.gl_pathv[i], HOLDFAST_CONFIG_FILE) != 0) {
@@ -478,7 +479,7 @@ bool systemd_add_units(struct run *r, const struct local_server *s, const struct
         buf_printf(&text, "%s%s\n", f->key, (const char *)in + f->offset);
     }
     systemd_write(r, drop_in_path, &text);
-    return systemctl_run(r, "daemon-reload", NULL) && systemctl_run(r, "restart", guard);
+    return systemctl_run(r, "daemon-reload", nullptr) && systemctl_run(r, "restart", guard);
 }
 
 bool systemd_remove_units(struct run *r, const struct installation *in)
@@ -495,7 +496,7 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
     LOCAL_STR(watcher) = systemd_rebuild_path(in, "path");
     LOCAL_STR(service) = systemd_rebuild_path(in, "service");
     if (!access(watcher, F_OK) && !systemctl_run(r, "stop", strrchr(watcher, '/') + 1)) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     systemd_remove(r, watcher);
     systemd_remove(r, service);
@@ -504,5 +505,5 @@ bool systemd_remove_units(struct run *r, const struct installation *in)
     if (systemd_remove(r, drop_in_path) && !r->options.dry_run) {
         (void)rmdir(drop_in_dir); /* fails if the user has drop-ins there */
     }
-    return systemctl_run(r, "daemon-reload", NULL);
+    return systemctl_run(r, "daemon-reload", nullptr);
 }

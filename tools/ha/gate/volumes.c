@@ -134,7 +134,8 @@ static enum volume_health volume_test_directory(struct volume_memory *m, struct 
                                              enum volume_use use)
 {
     struct volume_test *t = &m->tests[use];
-    char *dir = NULL; /* it is kept, because a failed volume no longer shows the binlog's index */
+    char *dir =
+        nullptr; /* it is kept, because a failed volume no longer shows the binlog's index */
     while (true) {
         uint64_t began_at = monotonic_ms();
         t->began_at = began_at;
@@ -221,8 +222,8 @@ static bool io_read_process(pid_t server, struct io_sample *sample)
     if (!read || !written) {
         return false;
     }
-    sample->written = strtoull(strchr(written, ':') + 1, NULL, 10);
-    sample->bytes = sample->written + strtoull(strchr(read, ':') + 1, NULL, 10);
+    sample->written = strtoull(strchr(written, ':') + 1, nullptr, 10);
+    sample->bytes = sample->written + strtoull(strchr(read, ':') + 1, nullptr, 10);
     return true;
 }
 

@@ -66,7 +66,7 @@ static void wrapper_provide_barrier(const struct wrapper *w)
 static void wrapper_exec_server(const struct wrapper *w)
 {
     LOCAL_BUF(options, RUN_TEXT_MAX);
-    char **argv = NULL;
+    char **argv = nullptr;
     size_t n = 0;
     for (char *const *word = w->s->options.command; *word; word++) {
         argv = mem_grow(argv, n + 2, sizeof *argv);
@@ -77,11 +77,11 @@ static void wrapper_exec_server(const struct wrapper *w)
         argv = mem_grow(argv, n + 2, sizeof *argv);
         argv[n++] = mem_printf("--%.*s", (int)strcspn(line, "\n"), line);
     }
-    argv[n] = NULL;
+    argv[n] = nullptr;
     wrapper_provide_barrier(w);
     unsetenv("HOLDFAST_PASSWORD");
     signal(SIGPIPE, SIG_DFL);
-    sigprocmask(SIG_SETMASK, &w->mask_before, NULL);
+    sigprocmask(SIG_SETMASK, &w->mask_before, nullptr);
     execvp(argv[0], argv);
     report_error(ERROR_program_failed, "cannot run %s: %s", argv[0], strerror(errno));
     _exit(CANNOT_RUN);
@@ -127,7 +127,7 @@ static void wrapper_end_like(const struct wrapper *w, int status)
     if (WIFSIGNALED(status)) {
         setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}); /* only the server's core is of use */
         signal(WTERMSIG(status), SIG_DFL);
-        sigprocmask(SIG_UNBLOCK, &w->handled, NULL);
+        sigprocmask(SIG_UNBLOCK, &w->handled, nullptr);
         raise(WTERMSIG(status));
     }
     _exit(WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status));
@@ -144,7 +144,7 @@ static void wrapper_sync_files(struct wrapper *w)
         _exit(0);
     }
     if (pid > 0) {
-        waitpid(pid, NULL, 0);
+        waitpid(pid, nullptr, 0);
     }
 }
 
@@ -235,7 +235,7 @@ void gate_wrap(struct run *r, struct local_server *s, const char *host_dir)
     w.server = local_process_open(pid);
     wrapper_start_guard(&w, 0);
     while (true) {
-        int number = sigwaitinfo(&w.handled, NULL);
+        int number = sigwaitinfo(&w.handled, nullptr);
         if (number == SIGCHLD) {
             wrapper_reap(&w);
         } else if (number > 0 && sigismember(&stop_signals, number) != 1) {

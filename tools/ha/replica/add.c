@@ -126,7 +126,7 @@ static void add_remove_errant_gtids(struct run *r, struct server *s)
         return;
     }
     LOCAL_GTIDS(errant) = inspect_errant(r, s);
-    LOCAL_GTIDS(kept) = gtid_lacking(s->has, errant, NULL);
+    LOCAL_GTIDS(kept) = gtid_lacking(s->has, errant, nullptr);
     if (!gtid_set_is_empty(errant)) {
         /* Between the two statements the server does not know its GTIDs. */
         known_server_mark(r, s->server_id, UNFINISHED_COPY, UNFINISHED_PROOF);
@@ -203,7 +203,7 @@ static void add_clean_recipient(struct run *r, struct server *s)
     struct attempt attempt = run_attempt(r);
     clone_end_leftover(r, s);
     clone_clean_up(r, s);
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     run_cleanup_end(r, &cleanup);
 }
 
@@ -352,9 +352,9 @@ void add_replica(struct run *r, const struct add_options *options)
     } else if (run_ok(r)) {
         add_copy(&c, &k, plan.has_data);
     }
-    json_str(&r->json, "donor", is_copied || uses_backup ? NULL : donor.name);
+    json_str(&r->json, "donor", is_copied || uses_backup ? nullptr : donor.name);
     json_str(&r->json, "method",
-             is_copied     ? NULL
+             is_copied     ? nullptr
              : uses_backup ? "backup"
              : c.clones    ? "clone"
                            : "dump");
@@ -362,7 +362,7 @@ void add_replica(struct run *r, const struct add_options *options)
         return;
     }
     known_servers_read(r);
-    add_clean_donors(r, &s, is_copied ? options->donor : NULL);
+    add_clean_donors(r, &s, is_copied ? options->donor : nullptr);
     add_settle(r, &s);
     add_prove(r, &s, options, c.from_source);
 }

@@ -41,7 +41,7 @@ static void refusals_take(struct run *r, struct refusals *list)
     list->first = list->first ? list->first : r->failure.name;
     buf_printf(&list->text, "%s%s", list->text.len ? "\n" : "", r->failure.text);
     failure_add_causes(&r->failure, &list->causes);
-    run_recover(r, (struct attempt){.began_ok = true}, NULL);
+    run_recover(r, (struct attempt){.began_ok = true}, nullptr);
 }
 
 /* ---- the recipient ---- */
@@ -51,14 +51,14 @@ static void refusals_take(struct run *r, struct refusals *list)
 bool add_source_is_unrecovered(struct run *r)
 {
     LOCAL_SERVER(source);
-    uint32_t id = (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+    uint32_t id = (uint32_t)strtoul(run_status(r, STATUS_source_server_id), nullptr, 10);
     enum sync_state state = known_server_find(r, id).durability;
     if (state != SYNC_RELAXED || run_source_phase(r) == SOURCE_STREAMING) {
         return state == SYNC_UNRECOVERED;
     }
     struct attempt attempt = run_attempt(r);
     server_open(r, &source, run_status(r, STATUS_source));
-    return run_recover(r, attempt, NULL);
+    return run_recover(r, attempt, nullptr);
 }
 
 void add_check_not_source(struct run *r, struct server *s)
@@ -128,7 +128,8 @@ static void recipient_check_server_id(struct run *r, struct server *s, const str
     }
     struct attempt attempt = run_attempt(r);
     if (!server_open(r, &other, k->address)) {
-        run_recover(r, attempt, NULL); /* the recipient takes the place of a server that is gone */
+        run_recover(r, attempt,
+                    nullptr); /* the recipient takes the place of a server that is gone */
     } else if (other.server_id == s->server_id && !server_is_same(r, s, &other)) {
         run_fail(r, ERROR_same_server_id, "%s has the same server_id as %s", s->name, other.name);
     }
@@ -186,7 +187,7 @@ static void check_privileges(struct add_plan *p, struct server *s)
         privileges_need_to_see(c->r, s, true);
     }
     if (p->uses_backup) {
-        privileges_need(c->r, s, (const char *[]){"SHUTDOWN", NULL});
+        privileges_need(c->r, s, (const char *[]){"SHUTDOWN", nullptr});
     } else if (c->donor->conn) {
         privileges_need(c->r, s, c->clones ? clone_privileges(s == c->donor) : DUMP_PRIVILEGES);
     }
@@ -223,7 +224,7 @@ static bool add_is_our_copy(struct run *r, const struct server *s, uint32_t unfi
     if (!run_ok(r) || !(unfinished & UNFINISHED_BUILD)) {
         return false;
     }
-    LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, NULL);
+    LOCAL_GTIDS(errant) = gtid_lacking(s->has, r->held, nullptr);
     /* A complete copy may still have errant GTIDs of its donor. */
     if (unfinished & UNFINISHED_PROOF && s->dialect.has_gtid_sets &&
         !gtid_set_equal(errant, s->has)) {
@@ -255,7 +256,7 @@ static void loss_find(struct add_plan *p, bool replace, struct loss *loss)
     if (!run_ok(r) || !p->has_data) {
         return;
     }
-    LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, NULL);
+    LOCAL_GTIDS(own) = gtid_lacking(s->has, r->held, nullptr);
     buf_str(list, loss->is_ours
                       ? "An earlier copy to a server with this server_id was not finished.\n"
                       : "");

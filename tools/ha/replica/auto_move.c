@@ -57,7 +57,7 @@ static bool move_list_readers(struct run *r, struct shared_answer *readers)
         return true;
     }
     bool is_answered = run_try(r, "SHOW CLUSTER REPLICAS");
-    shared_answer_give(readers, is_answered ? &r->rows : NULL);
+    shared_answer_give(readers, is_answered ? &r->rows : nullptr);
     return is_answered;
 }
 
@@ -160,7 +160,7 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
             replica_leave_lost_node(r, s, &node);
         } else if (task == MOVE_RECONNECT) {
             run_step(r, "The node of %s (%s) has no record of its connection", s->name, s->source);
-            channel_restart_receiver(r, s, NULL);
+            channel_restart_receiver(r, s, nullptr);
             m->unseen_since = 0;
             m->reconnects += m->reconnects < DOUBLINGS;
         } else {
@@ -170,6 +170,6 @@ void auto_move_if_needed(struct run *r, struct server *s, struct nodes *nodes, s
     struct cleanup cleanup = run_cleanup_begin(r);
     struct attempt attempt = run_attempt(r);
     server_release(r, s);
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     run_cleanup_end(r, &cleanup);
 }

@@ -117,7 +117,7 @@ static void compensate_rank(struct run *r, struct server *servers, size_t n)
     run_print(r, &text);
     json_open(&r->json, "servers", '[');
     for (size_t i = 0; i < n; i++) {
-        json_open(&r->json, NULL, '{');
+        json_open(&r->json, nullptr, '{');
         difference_put_json(r, &d[i]);
         json_close(&r->json, '}');
         difference_free(&d[i]);
@@ -138,8 +138,8 @@ static void compensate_check_purged(struct run *r, const struct difference *d)
     LOCAL_BUF(text, RUN_TEXT_MAX);
     LOCAL_GTIDS(gone) = gtid_set_new(s->dialect.flavour);
     const char *purged = server_value(r, s, "SELECT @@GLOBAL.gtid_purged");
-    if (gtid_set_parse(gone, purged, strlen(purged), NULL) || gtid_set_intersect(gone, d->errant) ||
-        gtid_set_is_empty(gone)) {
+    if (gtid_set_parse(gone, purged, strlen(purged), nullptr) ||
+        gtid_set_intersect(gone, d->errant) || gtid_set_is_empty(gone)) {
         return;
     }
     gtid_set_print(gone, &text);
@@ -162,7 +162,7 @@ static void compensate_check_unlogged(struct run *r, struct server *s)
     if (!s->dialect.has_gtid_domains || !s->channels || server_logs_updates(r, s)) {
         return;
     }
-    for (size_t at = 0; run_ok(r) && gtid_set_next(s->applied, &at, &applied, NULL);) {
+    for (size_t at = 0; run_ok(r) && gtid_set_next(s->applied, &at, &applied, nullptr);) {
         if (gtid_set_newest(r->held, applied.domain, &end) && applied.server == end.server &&
             applied.gno > end.gno) {
             run_fail(
@@ -322,7 +322,7 @@ void compensate_servers(struct run *r, struct server_list named)
     size_t n = 0;
     server_prepare_login(r, named);
     for (; run_ok(r) && n < named.n; n++) {
-        servers[n] = (struct server){.conn = NULL};
+        servers[n] = (struct server){.conn = nullptr};
         server_connect(r, &servers[n], named.addresses[n]);
         own_id_prepare(r, &servers[n]);
         server_look(r, &servers[n]);

@@ -29,8 +29,8 @@ static void fill_judge_server(struct run *r, const char *address, struct server 
     if (!server_open(r, &s, address) || !server_look(r, source)) {
         return;
     }
-    LOCAL_GTIDS(own) = gtid_lacking(s.has, source->has, NULL);
-    if (errant_classify(r, &s, own, NULL, &why) != ERRANT_HARMLESS) {
+    LOCAL_GTIDS(own) = gtid_lacking(s.has, source->has, nullptr);
+    if (errant_classify(r, &s, own, nullptr, &why) != ERRANT_HARMLESS) {
         run_fail(r, ERROR_errant_transactions, MSG_ERRANT_NOT_FILLED, s.name, why.text, s.name,
                  s.name);
     }

@@ -22,7 +22,7 @@ static bool provision_find_local(struct run *r, const struct add_options *option
         local_server_read(r, local, true);
     }
     bool is_named = options->local.server_config || options->local.data_dir;
-    return (is_named || !run_recover(r, attempt, NULL)) && run_ok(r);
+    return (is_named || !run_recover(r, attempt, nullptr)) && run_ok(r);
 }
 
 bool provision_resume_swap(struct run *r, const struct add_options *options)
@@ -77,7 +77,7 @@ bool provision_swap(struct run *r, struct server *s, const struct local_server *
     /* Not systemctl stop: this statement cannot reach any other server than the one that was
      * checked. */
     if (!server_change(r, s, "SHUTDOWN") && !s->conn) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     if (r->options.dry_run) {
         return run_ok(r);

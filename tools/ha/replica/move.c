@@ -98,13 +98,13 @@ static bool moving_open_source(struct moving *m)
 
 static bool moving_is_direct(const struct moving *m)
 {
-    return m->s->source_id == strtoul(run_status(m->r, STATUS_source_server_id), NULL, 10);
+    return m->s->source_id == strtoul(run_status(m->r, STATUS_source_server_id), nullptr, 10);
 }
 
 static struct gtid_set *moving_parse_gtids(struct moving *m, const char *text)
 {
     struct gtid_set *set = gtid_set_new(m->s->dialect.flavour);
-    if (gtid_set_parse(set, text, strlen(text), NULL)) {
+    if (gtid_set_parse(set, text, strlen(text), nullptr)) {
         run_fail(m->r, ERROR_server_error, "%s: its GTIDs cannot be read", m->source->name);
     }
     return set;
@@ -234,8 +234,8 @@ static void moving_check_position(struct moving *m)
     struct run *r = m->r;
     struct server *s = m->s;
     const char *file = run_either(r, &m->before, "Relay_Source_Log_File", "Relay_Master_Log_File");
-    uint64_t position =
-        strtoull(run_either(r, &m->before, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos"), NULL, 10);
+    uint64_t position = strtoull(
+        run_either(r, &m->before, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos"), nullptr, 10);
     if (!moving_is_direct(m)) {
         run_fail(
             r, ERROR_position_unknown,
@@ -250,7 +250,7 @@ static void moving_check_position(struct moving *m)
         LOCAL_BUF(text, RUN_TEXT_MAX);
         struct gtid wanted, applied;
         gtid_set_print(there, &text);
-        for (size_t at = 0; gtid_set_next(there, &at, &wanted, NULL);) {
+        for (size_t at = 0; gtid_set_next(there, &at, &wanted, nullptr);) {
             if (!gtid_set_newest(s->applied, wanted.domain, &applied) || applied.gno < wanted.gno) {
                 run_fail(r, ERROR_would_apply_twice, MSG_SLAVE_POS_BEHIND, s->name,
                          buf_cstr(&text));
@@ -258,7 +258,7 @@ static void moving_check_position(struct moving *m)
         }
         return;
     }
-    LOCAL_GTIDS(lacking) = gtid_lacking(m->source->has, s->has, NULL);
+    LOCAL_GTIDS(lacking) = gtid_lacking(m->source->has, s->has, nullptr);
     struct binlog_place first = {.end = 0};
     struct errmsg em = {""};
     if (gtid_set_is_empty(lacking)) {
@@ -296,7 +296,7 @@ static struct gtid_set *moving_purged_needs(struct moving *m, bool on_source)
     struct gtid_set *needed = gtid_lacking(purged, s->has, s->applied);
     struct gtid gone, applied;
     /* MariaDB's binlog may not have what it has applied, but its position tells. */
-    for (size_t at = 0; s->applied && gtid_set_next(purged, &at, &gone, NULL);) {
+    for (size_t at = 0; s->applied && gtid_set_next(purged, &at, &gone, nullptr);) {
         if (gtid_set_newest(s->applied, gone.domain, &applied) && applied.gno >= gone.gno) {
             LOCAL_GTIDS(passed) = gtid_set_new(s->dialect.flavour);
             (void)gtid_set_add(passed, &gone);
@@ -390,7 +390,7 @@ static void moving_check_not_ahead(struct moving *m)
             return;
         }
         if (cut || clock_seconds() >= end) {
-            LOCAL_GTIDS(ahead) = gtid_lacking(got, there, NULL);
+            LOCAL_GTIDS(ahead) = gtid_lacking(got, there, nullptr);
             gtid_lacking_print(ahead, there, NAMED_MAX, &named);
             run_fail(r, ERROR_ahead_of_cluster, MSG_RECEIVED_MORE, s->name, moving_target_name(m),
                      buf_cstr(&named), s->name);
@@ -435,7 +435,7 @@ static void moving_find_target(struct moving *m)
 {
     struct run *r = m->r;
     if (!m->to_source) {
-        replica_find_node(r, m->s, NULL, &m->target);
+        replica_find_node(r, m->s, nullptr, &m->target);
         if (!r->options.via) {
             nodes_choose(r, m->s, &m->nodes, &m->target);
         }
@@ -489,11 +489,12 @@ static void moving_revert_address(struct moving *m)
     const struct result *before = &m->before;
     const char *p = m->s->dialect.source;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    struct env_addr old = {.port = (uint16_t)strtoul(
-                               run_either(m->r, before, "Source_Port", "Master_Port"), NULL, 10)};
+    struct env_addr old = {
+        .port = (uint16_t)strtoul(run_either(m->r, before, "Source_Port", "Master_Port"), nullptr,
+                                  10)};
     snprintf(old.host, sizeof old.host, "%s",
              run_either(m->r, before, "Source_Host", "Master_Host"));
-    replica_put_source(m->s, &old, NULL, &sql);
+    replica_put_source(m->s, &old, nullptr, &sql);
     revert_add(m->r, m->s, "%s, %s_SSL=%d, %s_SSL_VERIFY_SERVER_CERT=%d", buf_cstr(&sql), p,
                value_is_yes(run_either(m->r, before, "Source_SSL_Allowed", "Master_SSL_Allowed")),
                p,
@@ -515,7 +516,7 @@ static void moving_try_address(struct moving *m)
             revert_add(r, s, "START %s SQL_THREAD", word);
         }
     }
-    replica_put_source(s, &m->target, NULL, &sql);
+    replica_put_source(s, &m->target, nullptr, &sql);
     replica_put_tls(s, &sql);
     if (m->list == SOURCE_LIST_OF_NODES) {
         buf_printf(&sql, ", SOURCE_RETRY_COUNT=%d", RETRY_FOR_EVER);
@@ -575,7 +576,7 @@ static void moving_set_account(struct moving *m, const char *user)
                                       .disables_list = m->list != SOURCE_LIST_FOREIGN};
     moving_stop(m);
     replica_make_password(r, password);
-    replica_make_account(r, m->to_source ? m->source : NULL, user, password);
+    replica_make_account(r, m->to_source ? m->source : nullptr, user, password);
     if (m->nodes.n) { /* waits until the node has the account */
         nodes_choose(r, s, &m->nodes, &m->target);
     }
@@ -654,7 +655,7 @@ static void moving_warn_of_hold(struct moving *m)
     }
     for (size_t i = 0; i < users->nrows; i++) {
         if (!strcmp(rows_text(users, i, USER_User), old) &&
-            strtoull(rows_text(users, i, USER_Hold_seconds), NULL, 10)) {
+            strtoull(rows_text(users, i, USER_Hold_seconds), nullptr, 10)) {
             report_warn(
                 "the hold of the account %s will no longer cover %s. To give it one: holdfast user set %s --hold TIME",
                 old, m->s->name, user);
@@ -668,7 +669,7 @@ static void moving_report(struct moving *m)
     struct server *s = m->s;
     char target[SERVER_NAME_SIZE];
     env_addr_format(&m->target, target, sizeof target);
-    json_open(&r->json, NULL, '{');
+    json_open(&r->json, nullptr, '{');
     json_str(&r->json, "server", s->name);
     json_str(&r->json, "reads_from", target);
     json_bool(&r->json, "applies", m->applies);
@@ -739,7 +740,7 @@ void move_each_replica(struct run *r, const struct move_options *options)
         struct attempt attempt = run_attempt(r);
         moving_one(r, options->named.addresses[i], options->to_source);
         failure_add_causes(&r->failure, &causes);
-        if (options->named.n > 1 && run_recover(r, attempt, NULL)) {
+        if (options->named.n > 1 && run_recover(r, attempt, nullptr)) {
             buf_printf(&failures, "\n%s", r->failure.text);
         }
     }
@@ -763,6 +764,6 @@ void move_replicas(struct run *r, const struct move_options *options)
     if (run_ok(r) && !r->options.dry_run) {
         cluster_verdict_print(r);
     } else {
-        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "protected", nullptr);
     }
 }

@@ -88,7 +88,7 @@ static struct gtid_set *rejoin_accepted(struct run *r, const struct server *s,
     struct known_server k = known_server_find(r, s->server_id);
     struct gtid_set *accepted = gtid_set_new(s->dialect.flavour);
     if (!k.status.replaced_by) {
-        (void)gtid_set_parse(accepted, k.accepted, strlen(k.accepted), NULL);
+        (void)gtid_set_parse(accepted, k.accepted, strlen(k.accepted), nullptr);
     }
     if (allowed) {
         (void)gtid_set_union(accepted, allowed);
@@ -111,7 +111,7 @@ static bool rejoin_check_gtids(struct run *r, struct server *s, const struct gti
     /* A MariaDB server that is not a replica yet would ask for what follows its newest GTID. */
     bool unservable = s->dialect.has_gtid_domains && d.diverges && !s->channels;
     enum errant_kind kind = cut || unservable ? ERRANT_CHANGES_DATA
-                                              : errant_classify(r, s, suspects, accepted, NULL);
+                                              : errant_classify(r, s, suspects, accepted, nullptr);
     s->errant_is_accepted = kind == ERRANT_HARMLESS;
     if (kind != ERRANT_HARMLESS) {
         *differs = kind == ERRANT_CHANGES_DATA;
@@ -151,7 +151,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
     LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s.has, r->held);
     cut = cut ? cut : changes_find_cut(run_changes(r), s.received, r->held);
     if (cut && s.channels && replica_stop(r, &s)) {
-        if (rejoin_check_gtids(r, &s, NULL, &differs)) {
+        if (rejoin_check_gtids(r, &s, nullptr, &differs)) {
             run_fail(
                 r, ERROR_cut_transactions,
                 "%s has cut transactions in its relay log. Do not start its replication; holdfast replica rejoin %s discards them",
@@ -160,7 +160,7 @@ static void rejoin_check_replica(struct run *r, const char *address, void *arg)
             run_explain(r, "To rebuild it: holdfast replica add %s --replace", s.name);
         }
         run_recover(r, attempt, "replication is stopped on a server");
-        json_str(&r->json, NULL, s.name);
+        json_str(&r->json, nullptr, s.name);
     }
 }
 
@@ -217,7 +217,7 @@ static void rejoin_check_unattended(struct rejoining *j)
 static bool rejoin_position_looks_restored(const struct server *s)
 {
     struct gtid applied, logged;
-    for (size_t at = 0; s->applied && gtid_set_next(s->applied, &at, &applied, NULL);) {
+    for (size_t at = 0; s->applied && gtid_set_next(s->applied, &at, &applied, nullptr);) {
         if (applied.server == s->server_id && gtid_set_newest(s->has, applied.domain, &logged) &&
             logged.server == s->server_id && logged.gno > applied.gno) {
             return true;
@@ -231,11 +231,11 @@ static bool rejoin_position_looks_restored(const struct server *s)
 static struct gtid_set *rejoin_find_allowed(const struct rejoining *j)
 {
     if (!run_ok(j->r) || !j->options->allow_errant || j->known.status.replaced_by) {
-        return NULL;
+        return nullptr;
     }
     LOCAL_GTIDS(local) = errant_local_gtids(j->s);
     (void)gtid_set_subtract(local, j->r->held);
-    return gtid_set_is_empty(local) ? NULL : gtid_set_copy(local);
+    return gtid_set_is_empty(local) ? nullptr : gtid_set_copy(local);
 }
 
 static void rejoin_choose_scope(struct rejoining *j)
@@ -406,7 +406,7 @@ static void rejoin_prove(struct rejoining *j, bool keeps_source)
     }
     const struct change *change = j->known.status.replaced_by
                                       ? changes_that_replaced(run_changes(r), s->server_id)
-                                      : NULL;
+                                      : nullptr;
     bool rewound = change && change->cut[0];
     if (run_ok(r)) {
         rejoin_compare(j, change);

@@ -62,14 +62,14 @@ static unsigned ms_until_look(unsigned period_ms)
 static void ask_shared(struct run *r, struct shared_answer *answer, const char *sql)
 {
     if (run_ok(r) && !shared_answer_take(answer, &r->rows)) {
-        shared_answer_give(answer, run_sql(r, "%s", sql) ? &r->rows : NULL);
+        shared_answer_give(answer, run_sql(r, "%s", sql) ? &r->rows : nullptr);
     }
 }
 
 static bool read_shared_status(struct run *r)
 {
     if (!shared_answer_take(&shared.status, &r->status)) {
-        shared_answer_give(&shared.status, run_read_status(r) ? &r->status : NULL);
+        shared_answer_give(&shared.status, run_read_status(r) ? &r->status : nullptr);
     }
     return run_ok(r) && run_take_gtids(r);
 }
@@ -134,7 +134,7 @@ static enum replication_state watched_look(struct watched *w)
     struct attempt attempt = run_attempt(r);
     /* Somebody may have killed the connection, while the server is well. */
     if (!s->conn || !server_look(r, s)) {
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         watched_open(w);
     }
     watched_await_move(w);
@@ -188,7 +188,7 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
                     : !s->applies && w->move.repair_error[0] ? w->move.repair_error
                                                              : s->stop_error);
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     if (state != REPLICATION_UNREACHABLE && s->conn) {
         sql_literal(&sql, " AT ", conn_ip(s->conn));
     }
@@ -262,18 +262,18 @@ void watch_one_server(struct run *r, const struct known_server *known)
             }
             applied_lag_note(&w.lag, r->held, clock_seconds());
             w.complete_at = cluster_has_all_commits(r) ? clock_seconds() : w.complete_at;
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             state = watched_look(&w);
             watched_report(&w, attempt, state);
         }
         if (run_ok(r) && state != REPLICATION_UNREACHABLE) {
             watched_make_room(&w);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             watched_move(&w);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             watched_check_missed(&w);
         }
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         buf_reset(&r->statements);
         usleep(1000 * ms_until_look(state == REPLICATION_RECONNECTING ? HURRIED_LOOK_MS : LOOK_MS));
     }
@@ -308,7 +308,7 @@ static void watcher_start(struct run *r, const struct known_server *k, struct wa
 static void watchers_renew(struct run *r, struct watcher *watchers)
 {
     for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
-        if (w->pid && waitpid(w->pid, NULL, WNOHANG) == w->pid) {
+        if (w->pid && waitpid(w->pid, nullptr, WNOHANG) == w->pid) {
             w->pid = 0;
         }
         if (w->pid && strcmp(known_server_find(r, w->server_id).address, w->address) != 0) {
@@ -316,7 +316,7 @@ static void watchers_renew(struct run *r, struct watcher *watchers)
         }
     }
     for (const struct known_server *k = r->servers; k < r->servers + known_servers_count(r); k++) {
-        struct watcher *free_slot = NULL;
+        struct watcher *free_slot = nullptr;
         bool needed = k->address[0] && !known_server_is_source(r, k);
         for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
             needed = needed && !(w->pid && w->server_id == k->server_id);
@@ -351,7 +351,7 @@ void watch_replicas(struct run *r)
         if (known_servers_read(r) && run_read_status(r)) {
             watchers_renew(r, watchers);
         }
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
         sleep(SERVERS_S);
     }
 }

@@ -19,7 +19,7 @@ static void direct_add(struct direct_replicas *list, const char *host, const cha
 {
     static const char allowed[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:_-";
-    struct env_addr addr = {.port = (uint16_t)strtoul(port, NULL, 10)};
+    struct env_addr addr = {.port = (uint16_t)strtoul(port, nullptr, 10)};
     char name[SERVER_NAME_SIZE];
     addr.port = addr.port ? addr.port : SERVER_PORT;
     snprintf(addr.host, sizeof addr.host, "%s", host);
@@ -50,11 +50,11 @@ static void direct_find(struct run *r, struct server *source, const char *cluste
         "FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%%' AND USER <> %s",
         buf_cstr(&ours));
     /* The leader registers there, too. */
-    const char *port = NULL, *cluster_id = run_setting(r, "cluster_server_id");
+    const char *port = nullptr, *cluster_id = run_setting(r, "cluster_server_id");
     bool one_port = true, all_named = true;
     struct direct_replicas joined = {.no_account = list->no_account};
     for (size_t i = 0; i < registered.nrows; i++) {
-        const char *id = result_value(&registered, i, 0, NULL),
+        const char *id = result_value(&registered, i, 0, nullptr),
                    *host = run_cell_in(r, &registered, i, "Host");
         if (id && strcmp(id, cluster_id) != 0) {
             one_port &= !port || !strcmp(port, run_cell_in(r, &registered, i, "Port"));
@@ -96,7 +96,7 @@ void direct_replicas_offer_move(struct run *r, struct server *source, const char
     json_open(&r->json, "replicas", '[');
     for (size_t i = 0; i < left->n; i++) {
         addresses[i] = left->addresses[i];
-        json_str(&r->json, NULL, addresses[i]);
+        json_str(&r->json, nullptr, addresses[i]);
     }
     json_close(&r->json, ']');
     if (!left->n) {

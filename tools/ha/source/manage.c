@@ -51,7 +51,7 @@ static void manage_say_candidates(struct run *r)
     for (size_t i = 0; i < known_servers_count(r); i++) {
         if (r->servers[i].candidate) {
             buf_printf(&list, "%s%s", list.len ? ", " : "", r->servers[i].address);
-            json_str(&r->json, NULL, r->servers[i].address);
+            json_str(&r->json, nullptr, r->servers[i].address);
         }
     }
     json_close(&r->json, ']');
@@ -189,7 +189,7 @@ static void manage_offer_gates(struct run *r, const struct preflight *p)
         run_say(r, "There is no token for holdfast gate install: %s", r->node->error);
         offers = false;
     }
-    json_str(&r->json, "gate_token", offers ? made.text : NULL);
+    json_str(&r->json, "gate_token", offers ? made.text : nullptr);
     if (offers) {
         run_say(
             r,
@@ -217,7 +217,7 @@ void manage_source(struct run *r, const struct manage_options *options)
     /* --waive replaces the present waivers. Some of those may not apply in managed mode. */
     p->policy.waived = (struct check_set){};
     (void)policy_waive(&p->policy, r->options.waive ? r->options.waive : run_setting(r, "waive"),
-                       NULL);
+                       nullptr);
     if (run_ok(r) && preflight_run(r, p, options->named) && p->n < 2 && !manual) {
         run_fail_usage(r, "source manage: name the replicas that may take over");
     }
@@ -241,7 +241,7 @@ void unmanage_source(struct run *r)
 {
     manage_read_cluster(r);
     run_check_no_change(r);
-    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), NULL, 10);
+    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), nullptr, 10);
     /* If the source is lost, this command is the way to promote a server without a gate. */
     bool is_there = run_source_phase(r) == SOURCE_STREAMING;
     if (is_there) {
@@ -301,7 +301,7 @@ static void manage_alter_known(struct run *r, struct server_list named,
         manage_limit_accounts(r, named.addresses[i]);
     }
     manage_say_candidates(r);
-    json_str(&r->json, "gate_token", NULL);
+    json_str(&r->json, "gate_token", nullptr);
 }
 
 void set_candidates(struct run *r, const struct manage_options *options)
@@ -327,6 +327,6 @@ void set_candidates(struct run *r, const struct manage_options *options)
 
 void remove_candidates(struct run *r, struct server_list named)
 {
-    manage_alter_known(r, named, NULL);
+    manage_alter_known(r, named, nullptr);
     credentials_forget_unused(r);
 }

@@ -34,7 +34,7 @@ static void preflight_list(struct preflight *p, const char *server, enum check_i
 static void preflight_list_failure(struct run *r, struct preflight *p, struct attempt attempt)
 {
     failure_add_causes(&r->failure, &p->causes);
-    if (run_recover(r, attempt, NULL)) {
+    if (run_recover(r, attempt, nullptr)) {
         buf_printf(&p->obstacles, "\n%s", r->failure.text);
     }
 }
@@ -137,9 +137,9 @@ static struct gtid_set *preflight_read_file_start(struct run *r, struct server *
     const char *text = server_value(r, s, "SELECT IFNULL(BINLOG_GTID_POS(%s, 4), '?')",
                                     buf_cstr(&file));
     struct gtid_set *start = gtid_set_new(s->dialect.flavour);
-    if (run_recover(r, attempt, NULL) || gtid_set_parse(start, text, strlen(text), NULL)) {
+    if (run_recover(r, attempt, nullptr) || gtid_set_parse(start, text, strlen(text), nullptr)) {
         gtid_set_free(start);
-        return NULL;
+        return nullptr;
     }
     return start;
 }
@@ -150,7 +150,7 @@ static void preflight_check_support(struct run *r, struct preflight *p, struct p
     struct server *s = &e->server;
     bool counts_domains = e == p->source && s->dialect.has_gtid_domains &&
                           run_mode(r) != MODE_MANAGED;
-    LOCAL_GTIDS(start) = counts_domains && run_ok(r) ? preflight_read_file_start(r, s) : NULL;
+    LOCAL_GTIDS(start) = counts_domains && run_ok(r) ? preflight_read_file_start(r, s) : nullptr;
     struct managed_obstacle obstacle = policy_managed_obstacle(&s->dialect, start, s->has);
     if (obstacle.text[0]) {
         causes_add(&p->causes, error_name_text(ERROR_server_unsupported));
@@ -231,7 +231,7 @@ static void preflight_inspect(struct run *r, struct preflight *p, struct preflig
                             .advises = is_managed,
                             .allow_errant = p->allow_errant,
                             .source_variables = source_variables,
-                            .source = p->is_followed || !p->source ? NULL : &p->source->server};
+                            .source = p->is_followed || !p->source ? nullptr : &p->source->server};
     if (e->server.conn && is_managed) {
         preflight_check_support(r, p, e);
     }

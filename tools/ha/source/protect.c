@@ -162,7 +162,7 @@ static void protect_check_cluster(struct protection *p)
     LOCAL_STR(user) = mem_str(run_either(r, &r->rows, "Source_User", "Master_User"));
     p->follows = r->rows.nrows && strcasecmp(io, "No") != 0;
     p->cluster_protects = p->follows && run_mode(r) != MODE_COPY;
-    if (p->follows && (strcmp(host, addr->host) != 0 || strtoul(port, NULL, 10) != addr->port)) {
+    if (p->follows && (strcmp(host, addr->host) != 0 || strtoul(port, nullptr, 10) != addr->port)) {
         run_fail(
             r, ERROR_other_source,
             "the cluster follows %s:%s. To protect %s instead, run holdfast source %s, and then this command again",
@@ -194,7 +194,7 @@ static void protect_check_is_complete(struct protection *p)
                 ? "in managed mode, only holdfast switchover and holdfast failover change the source"
                 : "managed mode allows no semi-sync timeout");
     } else if (p->replaces_source && s->channels &&
-               strtoul(run_status(r, STATUS_source_server_id), NULL, 10)) {
+               strtoul(run_status(r, STATUS_source_server_id), nullptr, 10)) {
         LOCAL_BUF(sql, RUN_TEXT_MAX);
         replica_put_detach(s, &sql);
         run_fail(
@@ -262,7 +262,7 @@ static void protect_ask_durable(struct protection *p)
     struct attempt attempt = run_attempt(p->r);
     p->durable = p->for_managed ||
                  consent_continue(p->r, MSG_RELAXED_SOURCE, buf_cstr(&relaxed), p->s->name, them);
-    run_recover(p->r, attempt, NULL);
+    run_recover(p->r, attempt, nullptr);
     if (!p->durable) {
         report_warn(
             "%s at %s, so commits are not protected: if that server crashes, it may lose its last transactions. --yes sets %s to 1",
@@ -280,7 +280,7 @@ static void protect_begin_acks(struct protection *p)
     p->has_begun_acks = before != ACKNOWLEDGE_ON && run_mode(r) == MODE_COPY;
     if (p->has_begun_acks) {
         run_change(r, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[ACKNOWLEDGE_ON]);
-        revert_add(r, NULL, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[before]);
+        revert_add(r, nullptr, SET_ACKNOWLEDGE, ACKNOWLEDGING_NAMES[before]);
     }
 }
 
@@ -294,13 +294,13 @@ static void protect_begin_following(struct protection *p)
     if (p->uses_own_account && p->has_other_user) {
         run_change(r, "%s, SOURCE_USER='" OWN_REPLICATION_USER "', SOURCE_PASSWORD=''",
                    buf_cstr(&sql));
-        revert_add(r, NULL, "RESET REPLICA ALL");
+        revert_add(r, nullptr, "RESET REPLICA ALL");
     } else {
         run_change(r, "%s", buf_cstr(&sql));
     }
     protect_begin_acks(p);
     run_change(r, "START REPLICA");
-    revert_add(r, NULL, "STOP REPLICA");
+    revert_add(r, nullptr, "STOP REPLICA");
 }
 
 /* Waits until the cluster streams from the server, has caught up, and is registered for
@@ -335,7 +335,7 @@ static void protect_await_caught_up(struct protection *p)
                 "the cluster has not caught up after %u s. It keeps what it has: run this command again to continue from there",
                 r->options.wait);
         } else if (streams && !caught_up) {
-            progress_show(0, 0, "%s to go", units_size_text(strtoull(lag, NULL, 10)).text);
+            progress_show(0, 0, "%s to go", units_size_text(strtoull(lag, nullptr, 10)).text);
         }
         clock_nap();
         run_check_interrupt(r);
@@ -453,10 +453,10 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
     }
     run_step(r, "Tell the cluster that the source is protected");
     run_read_settings(r);
-    unsigned long before = strtoul(run_setting(r, "give_up_after"), NULL, 10);
+    unsigned long before = strtoul(run_setting(r, "give_up_after"), nullptr, 10);
     run_change(r, "SET GLOBAL holdfast_give_up_after = %lu", p->give_up_after);
     if (before != p->give_up_after) {
-        revert_add(r, NULL, "SET GLOBAL holdfast_give_up_after = %lu", before);
+        revert_add(r, nullptr, "SET GLOBAL holdfast_give_up_after = %lu", before);
     }
     /* Before the mode changes: otherwise the leader would take this start of the server for a new
      * one. */
@@ -475,7 +475,7 @@ static void protect_raise_timeout(struct protection *p, const struct semi_sync_s
         strict_gtids_apply(r, p->s, policy);
         run_restore_mode(r, policy.mode);
         if (!p->was_on) {
-            revert_add(r, NULL, "SET GLOBAL holdfast_mode = 'copy'");
+            revert_add(r, nullptr, "SET GLOBAL holdfast_mode = 'copy'");
         }
     }
     if (p->has_begun_acks) {
@@ -625,7 +625,7 @@ void protect_source(struct run *r, const struct protect_options *options)
     protect_confirm_replica(r, &s);
     protect_check_cluster(&p);
     if (!options->has_give_up_after) {
-        p.give_up_after = strtoul(run_setting(r, "give_up_after"), NULL, 10);
+        p.give_up_after = strtoul(run_setting(r, "give_up_after"), nullptr, 10);
     }
     protect_check_is_complete(&p);
     protect_confirm_init_file(&p);
@@ -666,7 +666,7 @@ void protect_source(struct run *r, const struct protect_options *options)
         LOCAL_STR(user) = credential_replication_user(r, &s);
         direct_replicas_offer_move(r, &s, user, &replicas);
         if (r->options.dry_run) {
-            json_str(&r->json, "protected", NULL);
+            json_str(&r->json, "protected", nullptr);
         } else {
             protect_say_verdict(r, &replicas, semi_sync_count(r, &s).clients);
         }

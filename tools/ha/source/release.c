@@ -95,8 +95,8 @@ static void release_open_source(struct run *r, struct server *s)
     run_read_status(r);
     known_servers_read(r);
 
-    struct known_server k =
-        known_server_find(r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), NULL, 10));
+    struct known_server k = known_server_find(
+        r, (uint32_t)strtoul(run_status(r, STATUS_source_server_id), nullptr, 10));
     if (s && known_server_has_gate(&k) && server_identify(r, s)) {
         read_only_reset_persisted(r, s);
         if (server_start_time(r, s) != k.checked_start) { /* it still waits to be opened */
@@ -126,7 +126,7 @@ static void release_name_gates(struct run *r)
  * `s`: see release_open_source. */
 static void release_finish(struct run *r, struct server *s, bool was_awaited)
 {
-    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), NULL, 10);
+    uint32_t source_id = (uint32_t)strtoul(run_status(r, STATUS_era_server_id), nullptr, 10);
     bool is_released = barrier_release(r, source_id, true);
     release_open_source(r, s);
     release_name_replicas(r);
@@ -291,7 +291,7 @@ static void release_by_cluster(struct run *r)
     }
     run_read_status(r);
     run_set_mode(r, MODE_COPY);
-    release_finish(r, NULL, is_awaited);
+    release_finish(r, nullptr, is_awaited);
 }
 
 void release_source(struct run *r, char *address)

@@ -88,11 +88,11 @@ void repair_source(struct run *r, enum account_choice choice)
     }
     run_read_status(r);
     const char *user = run_status(r, STATUS_failover_user);
-    json_str(&r->json, "account", user[0] ? user : NULL);
+    json_str(&r->json, "account", user[0] ? user : nullptr);
     json_bool(&r->json, "resumed", is_resumed);
     json_bool(&r->json, "reopened", is_reopened);
     if (choice == ACCOUNT_REMOVE || r->options.dry_run || !run_ok(r)) {
-        json_str(&r->json, "protected", NULL);
+        json_str(&r->json, "protected", nullptr);
         return;
     }
     if (!user[0] && run_mode(r) != MODE_COPY) {

@@ -74,7 +74,7 @@ static const struct converter *find_converter(const char *collation)
             .to_utf8 = iconv_open("UTF-8", charsets[i].iconv_name),
             .back = iconv_open(charsets[i].iconv_name, "UTF-8")};
     }
-    return i < CHARSETS ? &converters[i] : NULL;
+    return i < CHARSETS ? &converters[i] : nullptr;
 }
 
 /* Returns the length of the result; 0: the bytes are not a whole character. */
@@ -130,7 +130,7 @@ bool charset_to_utf8(const char *collation, struct span text, struct buf *out)
         return is_valid;
     }
     const struct converter *c = find_converter(collation);
-    size_t start = out->len, at = 0, n = c != NULL;
+    size_t start = out->len, at = 0, n = c != nullptr;
     while (n && at < text.len) {
         at += n = put_character(c, text.data + at, text.len - at, out);
     }

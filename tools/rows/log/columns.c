@@ -94,7 +94,7 @@ static void drop_first_ddl(struct log_columns *c)
 static void recall_scout(struct log_columns *c)
 {
     log_decoder_close(c->scout);
-    c->scout = NULL;
+    c->scout = nullptr;
     while (c->ahead) {
         drop_first_ddl(c);
     }
@@ -159,7 +159,7 @@ static bool connect_to_source(struct log_columns *c)
     }
     struct attempt attempt = run_attempt(r);
     if (c->source.conn && !strcmp(c->source.name, address) && !server_ask(r, &c->source, "DO 0")) {
-        run_recover(r, attempt, NULL); /* an idle connection may have been closed */
+        run_recover(r, attempt, nullptr); /* an idle connection may have been closed */
     }
     if (!c->source.conn || strcmp(c->source.name, address) != 0) {
         server_close(&c->source);
@@ -198,7 +198,7 @@ static bool ask_source(struct log_columns *c, struct known_table *t)
     mem_free(c->trouble);
     c->trouble = mem_str(r->failure.text);
     c->retry_at = clock_seconds() + RETRY_S;
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     return false;
 }
 
@@ -247,7 +247,7 @@ static char *describe_table(struct log_columns *c, struct known_table *t,
         table_map_free(&t->map);
         return mem_printf("those of the source are different: %s", em.text);
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_up_to_date(const struct log_columns *c, const struct known_table *t,

@@ -152,7 +152,7 @@ static int take_table_map(struct log_decoder *decoder, const struct event_format
         !memcmp(old->table.body.data, body.data, body.len)) {
         return 0;
     }
-    *at = MEM_NEW(struct kept_table, .id = id, .next = old ? old->next : NULL,
+    *at = MEM_NEW(struct kept_table, .id = id, .next = old ? old->next : nullptr,
                   .table.body = {mem_dup(body.data, body.len), body.len});
     if (old) {
         free_table(old);
@@ -265,7 +265,7 @@ static int take_content(struct log_decoder *decoder, const struct event_format *
     case EVENT_TRANSACTION_PAYLOAD: return begin_unpacking(decoder, event, em);
     case EVENT_INCIDENT: item->kind = LOG_INCIDENT; return 1;
     case EVENT_XA_PREPARE: /* its first byte says ONE PHASE, which is a commit */
-        decoder->txn.is_xa_prepare = event_body(f, event.data, event.len, &body, NULL) ||
+        decoder->txn.is_xa_prepare = event_body(f, event.data, event.len, &body, nullptr) ||
                                      !cur_u8(&body);
         return 0;
     default: break;
@@ -371,7 +371,7 @@ struct log_decoder *log_decoder_open(struct run *r, const struct log_start *star
     txn_init(&decoder->tracker);
     if (!log_stream_open(&decoder->stream, r, start, follow)) {
         log_decoder_close(decoder);
-        return NULL;
+        return nullptr;
     }
     return decoder;
 }
@@ -409,5 +409,5 @@ bool log_decoder_began_at_oldest(const struct log_decoder *decoder)
 const struct event_format *log_decoder_format(const struct log_decoder *decoder, struct span *event)
 {
     *event = (struct span){decoder->stream.format_event.data, decoder->stream.format_event.len};
-    return event->len ? &decoder->stream.format : NULL;
+    return event->len ? &decoder->stream.format : nullptr;
 }

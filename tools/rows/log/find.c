@@ -109,7 +109,7 @@ static void take_rows(struct search *s, const struct log_item *item)
         t->is_wanted = pattern_matches(s->options->tables, map->db, map->table);
     }
     uint64_t count = 0;
-    bool is_counted = !item->table->unreadable && !rows_count(&item->rows, map, &count, NULL);
+    bool is_counted = !item->table->unreadable && !rows_count(&item->rows, map, &count, nullptr);
     count = is_counted ? count : 0;
     t->rows[item->rows.kind] += count;
     t->uncounted |= is_counted ? 0 : kind;
@@ -342,7 +342,7 @@ static void read_kinds(struct search *s)
             run_fail_usage(s->r, "--kind: '%.*s' is not insert, update, delete or ddl", (int)n, at);
         }
         s->kinds |= 1u << kind;
-        at = at[n] ? at + n + 1 : NULL;
+        at = at[n] ? at + n + 1 : nullptr;
     }
 }
 

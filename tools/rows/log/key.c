@@ -53,7 +53,7 @@ static const char *read_quoted(const char *p, struct buf *text)
             buf_u8(text, (uint8_t)*p);
         }
     }
-    return *p ? p + 1 : NULL;
+    return *p ? p + 1 : nullptr;
 }
 
 static bool read_hex(const char *p, struct buf *bytes)
@@ -77,11 +77,11 @@ static const char *read_part(const char *p, struct key_part *part)
                               .text.max = RUN_TEXT_MAX,
                               .bytes.max = RUN_TEXT_MAX};
     if (!n || p[n] != '=') {
-        return NULL;
+        return nullptr;
     }
     if (p[0] == '@' &&
-        (strspn(p + 1, "0123456789") != n - 1 || !(part->position = strtoul(p + 1, NULL, 10)))) {
-        return NULL;
+        (strspn(p + 1, "0123456789") != n - 1 || !(part->position = strtoul(p + 1, nullptr, 10)))) {
+        return nullptr;
     }
     p += n + 1;
     n = strcspn(p, " ,");
@@ -98,7 +98,7 @@ static const char *read_part(const char *p, struct key_part *part)
         p += n;
     }
     part->has_bytes = read_hex(buf_cstr(&part->text), &part->bytes);
-    return part->is_hex && !part->has_bytes ? NULL : p;
+    return part->is_hex && !part->has_bytes ? nullptr : p;
 }
 
 struct row_key *row_key_read(struct run *r, const char *text)
@@ -112,7 +112,7 @@ struct row_key *row_key_read(struct run *r, const char *text)
         run_fail_usage(r, "--key: invalid value '%s'; examples: id=42, @1=42, shop=3,code='a,b'",
                        text);
         row_key_free(key);
-        return NULL;
+        return nullptr;
     }
     return key;
 }
@@ -235,7 +235,7 @@ uint64_t row_key_count(struct row_key *key, const struct table_map *map,
         return 0;
     }
     struct cell *before = mem_array(2 * map->n, sizeof *before), *after = before + map->n;
-    while ((rv = rows_next(&rows, map, before, after, NULL)) > 0) {
+    while ((rv = rows_next(&rows, map, before, after, nullptr)) > 0) {
         count += row_key_matches(key, rows.kind, before, after);
     }
     if (rv < 0) {

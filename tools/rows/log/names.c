@@ -80,18 +80,18 @@ static int compare_ranges(const void *one, const void *other)
 static bool read_number(const char *text, uint64_t *number)
 {
     size_t digits = strspn(text, "0123456789");
-    *number = strtoull(text, NULL, 10);
+    *number = strtoull(text, nullptr, 10);
     return digits > 0 && digits < 20 && !text[digits];
 }
 
 static bool add_mysql(struct txn_names *names, const char *word)
 {
     struct gtid gtid;
-    if (!gtid_parse(&gtid, FLAVOUR_MYSQL, word, NULL)) {
+    if (!gtid_parse(&gtid, FLAVOUR_MYSQL, word, nullptr)) {
         return !gtid_set_add(names->mysql, &gtid);
     }
     LOCAL_GTIDS(set) = gtid_set_new(FLAVOUR_MYSQL);
-    return !gtid_set_parse(set, word, strlen(word), NULL) && !gtid_set_is_empty(set) &&
+    return !gtid_set_parse(set, word, strlen(word), nullptr) && !gtid_set_is_empty(set) &&
            !gtid_set_union(names->mysql, set);
 }
 
@@ -103,7 +103,7 @@ static bool add_mariadb(struct txn_names *names, const char *word)
     if (dots) {
         *dots = 0;
     }
-    if (gtid_parse(&gtid, FLAVOUR_MARIADB, text, NULL)) {
+    if (gtid_parse(&gtid, FLAVOUR_MARIADB, text, nullptr)) {
         return false;
     }
     struct range range = {.counter = counter_of(&gtid), .first = gtid.gno, .last = gtid.gno};
@@ -148,7 +148,7 @@ static void add_list(struct run *r, struct txn_names *names, char *list)
 {
     char *rest;
     for (char *word = strtok_r(list, ", \t\r\n", &rest); word && run_ok(r);
-         word = strtok_r(NULL, ", \t\r\n", &rest)) {
+         word = strtok_r(nullptr, ", \t\r\n", &rest)) {
         if (!add_mariadb(names, word) && !add_mysql(names, word) && !add_place(r, names, word)) {
             run_fail_usage(r,
                            "'%.100s' is not the name of a transaction. Give a GTID as holdfast log "
@@ -164,7 +164,7 @@ static char *skip_time(char *line)
     static const char form[] = "0000-00-00 00:00:00 ";
     for (size_t i = 0; form[i]; i++) {
         if (form[i] == '0' ? line[i] < '0' || line[i] > '9' : line[i] != form[i]) {
-            return NULL;
+            return nullptr;
         }
     }
     return line + strlen(form) + strspn(line + strlen(form), " ");
@@ -193,7 +193,7 @@ static void add_line(struct run *r, struct txn_names *names, char *line)
 
 static void add_input(struct run *r, struct txn_names *names)
 {
-    char *line = NULL;
+    char *line = nullptr;
     size_t size = 0;
     while (run_ok(r) && getline(&line, &size, stdin) >= 0) {
         add_line(r, names, line);
@@ -226,7 +226,7 @@ struct txn_names *txn_names_read(struct run *r, char *const *words, size_t n_wor
     }
     if (!run_ok(r)) {
         txn_names_free(names);
-        return NULL;
+        return nullptr;
     }
     if (n) {
         qsort(ranges, n, sizeof *ranges, compare_ranges);

@@ -63,10 +63,10 @@ static void read_column(struct run *r, const struct result *rows, size_t row,
         .collation = run_cell_in(r, rows, row, "COLLATION_NAME"),
         .is_key = !strcmp(run_cell_in(r, rows, row, "COLUMN_KEY"), "PRI"),
         /* with the blank, because DEFAULT_GENERATED only says that the default is an expression */
-        .is_generated = strcasestr(extra, " GENERATED") != NULL,
-        .is_auto_time = strcasestr(extra, "on update") != NULL,
+        .is_generated = strcasestr(extra, " GENERATED") != nullptr,
+        .is_auto_time = strcasestr(extra, "on update") != nullptr,
         .is_nullable = !strcmp(run_cell_in(r, rows, row, "IS_NULLABLE"), "YES"),
-        .octets = strtoull(run_cell_in(r, rows, row, "CHARACTER_OCTET_LENGTH"), NULL, 10),
+        .octets = strtoull(run_cell_in(r, rows, row, "CHARACTER_OCTET_LENGTH"), nullptr, 10),
         .choices.max = 16 * RUN_TEXT_MAX};
     if (!strcmp(column->data_type, "enum") || !strcmp(column->data_type, "set")) {
         read_choices(column);
@@ -162,8 +162,8 @@ static struct table_map_column expect_column(const struct schema_column *from, e
     }
     if (!from->n_choices) {
         (void)sscanf(from->column_type, "%*[a-z](%9u,%9u", &first, &second);
-        c.is_unsigned = strstr(from->column_type, " unsigned") != NULL;
-        c.is_compressed = strstr(from->column_type, " COMPRESSED") != NULL;
+        c.is_unsigned = strstr(from->column_type, " unsigned") != nullptr;
+        c.is_compressed = strstr(from->column_type, " COMPRESSED") != nullptr;
     }
     switch (c.type) {
     case TYPE_NEWDECIMAL: c.size = first | second << 8; break;
@@ -261,7 +261,7 @@ static const char *find_difference(const struct table_map *map,
     if (map->logged & TABLE_MAP_CHOICES && has_choices(logged) && !choices_are_equal(logged, now)) {
         return "other values";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Can the columns from `first` on be those that the server hides? */

@@ -91,7 +91,7 @@ static void print_statement(struct show *s, const char *type, struct span db, st
     const char *p = text.len ? (const char *)text.data : "", *end = p + text.len;
     if (s->r->options.json) {
         struct json j = begin_line(s, type);
-        json_text(&j, "database", db.len ? (const char *)db.data : NULL, db.len);
+        json_text(&j, "database", db.len ? (const char *)db.data : nullptr, db.len);
         json_text(&j, "statement", p, text.len);
         json_end(&j, '}');
         return;
@@ -256,7 +256,7 @@ static void print_json_diffs(struct show *s, struct json *j, const char *key,
     }
     for (const char *before = " "; value_next_json_diff(&diffs, &diff); before = "; ") {
         if (j) {
-            json_open(j, NULL, '{');
+            json_open(j, nullptr, '{');
             json_str(j, "operation", diff_operations[diff.operation]);
             json_text(j, "path", (const char *)diff.path.data, diff.path.len);
         } else {
@@ -288,7 +288,7 @@ static void print_cell(struct show *s, struct json *j, const char *key, const st
     if (cell->state == CELL_JSON_DIFF) {
         print_json_diffs(s, j, key, map, column, cell);
     } else if (cell->state != CELL_VALUE && j) {
-        json_str(j, key, NULL);
+        json_str(j, key, nullptr);
     } else if (cell->state != CELL_VALUE) {
         buf_str(&s->out, cell->state == CELL_NULL ? "NULL" : "(not logged)");
     } else if (!shown_read(s->r, map, column, cell, &s->value)) {
@@ -330,7 +330,7 @@ static void print_row_as_json(struct show *s, const struct table_map *map, enum 
         json_open(&j, "changed", '[');
         for (size_t i = 0; i < map->n; i++) {
             if (is_changed(s, kind, i)) {
-                json_str(&j, NULL, column_label(map, i, number));
+                json_str(&j, nullptr, column_label(map, i, number));
             }
         }
         json_close(&j, ']');
@@ -357,10 +357,10 @@ static void print_row_as_text(struct show *s, const struct table_map *map, enum 
         for (size_t n = count_characters(label); n < width; n++) {
             buf_u8(&s->out, ' ');
         }
-        print_cell(s, NULL, NULL, map, i, first);
+        print_cell(s, nullptr, nullptr, map, i, first);
         if (has_changed) {
             buf_str(&s->out, " -> ");
-            print_cell(s, NULL, NULL, map, i, &s->after[i]);
+            print_cell(s, nullptr, nullptr, map, i, &s->after[i]);
         }
         buf_u8(&s->out, '\n');
     }
@@ -477,11 +477,11 @@ void show_transactions(struct run *r, const struct show_options *options)
 {
     struct show s = {.r = r, .options = options, .out.max = SHOWN_MAX, .statement.max = SHOWN_MAX};
     struct log_item item;
-    s.names = options->n_names ? txn_names_read(r, options->names, options->n_names) : NULL;
-    s.key = options->key ? row_key_read(r, options->key) : NULL;
+    s.names = options->n_names ? txn_names_read(r, options->names, options->n_names) : nullptr;
+    s.key = options->key ? row_key_read(r, options->key) : nullptr;
     s.columns = log_columns_open(r);
     struct log_start start = {.names = s.names, .since = options->since, .at_end = options->follow};
-    s.decoder = run_ok(r) ? log_decoder_open(r, &start, options->follow) : NULL;
+    s.decoder = run_ok(r) ? log_decoder_open(r, &start, options->follow) : nullptr;
     while (s.decoder && !s.is_closed && log_decoder_next(s.decoder, &item) &&
            take_item(&s, &item)) {
     }

@@ -76,7 +76,7 @@ static enum shown_kind read_text(const struct table_map *map, const struct table
     case TYPE_FLOAT:
     case TYPE_DOUBLE:
         /* JSON has no number for what is not finite */
-        return value_shortest(column, cell, &value->text, NULL) ? SHOWN_DECIMAL : SHOWN_NUMBER;
+        return value_shortest(column, cell, &value->text, nullptr) ? SHOWN_DECIMAL : SHOWN_NUMBER;
     case TYPE_NEWDECIMAL: return SHOWN_DECIMAL;
     case TYPE_ENUM:
     case TYPE_SET:

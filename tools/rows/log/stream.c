@@ -95,7 +95,7 @@ bool log_stream_open(struct log_stream *s, struct run *r, const struct log_start
     char time[LOG_TIME_SIZE], clause[64];
     *s = (struct log_stream){
         .r = r, .follows = follows, .format_event.max = EVENT_FORMAT_MAX, .node = *r->node};
-    s->node.conn = NULL;
+    s->node.conn = nullptr;
     if (start->place) {
         find_place(s, start->place);
         s->next = *start->place;
@@ -121,7 +121,7 @@ void log_stream_close(struct log_stream *s)
 
 void log_stream_want_tables(struct log_stream *s, const char *patterns)
 {
-    patterns = patterns && strlen(patterns) <= TABLES_MAX ? patterns : NULL;
+    patterns = patterns && strlen(patterns) <= TABLES_MAX ? patterns : nullptr;
     if (patterns && s->tables ? strcmp(patterns, s->tables) != 0 : patterns != s->tables) {
         mem_free(s->tables);
         s->tables = mem_str(patterns);
@@ -206,7 +206,7 @@ static int take_rotate(struct log_stream *s, struct span event, struct errmsg *e
         const char *file = store_split_name(rotate.name, &s->next.era);
         if (!strcmp(file, s->next.file) && rotate.pos > s->next.offset) {
             s->bytes_read += rotate.pos - s->next.offset;
-            s->has_skipped = s->tables != NULL;
+            s->has_skipped = s->tables != nullptr;
         }
         snprintf(s->next.file, sizeof s->next.file, "%.*s", LOG_FILE_SIZE - 1, file);
         s->next.offset = rotate.pos;

@@ -153,7 +153,7 @@ static void put_counts(struct json *j, const uint64_t rows[ROWS_KINDS], unsigned
     static const char *const keys[ROWS_KINDS] = {"inserted", "updated", "deleted"};
     for (enum rows_kind kind = 0; kind < ROWS_KINDS; kind++) {
         if (uncounted >> kind & 1) {
-            json_str(j, keys[kind], NULL);
+            json_str(j, keys[kind], nullptr);
         } else {
             json_u64(j, keys[kind], rows[kind]);
         }
@@ -162,7 +162,7 @@ static void put_counts(struct json *j, const uint64_t rows[ROWS_KINDS], unsigned
 
 void summary_put_json(struct buf *out, const struct summary *s, const struct log_txn *txn)
 {
-    static const char *const xa_names[] = {NULL, "prepare", "commit", "rollback"};
+    static const char *const xa_names[] = {nullptr, "prepare", "commit", "rollback"};
     char time[LOG_TIME_SIZE + 1], name[2 * TABLE_MAP_NAME_SIZE];
     struct json j = json_begin_line(out);
     log_txn_name(txn, name);
@@ -175,7 +175,7 @@ void summary_put_json(struct buf *out, const struct summary *s, const struct log
     json_open(&j, "kinds", '[');
     for (enum change_kind kind = 0; kind < CHANGE_KINDS; kind++) {
         if (s->kinds >> kind & 1) {
-            json_str(&j, NULL, CHANGE_KIND_NAMES[kind]);
+            json_str(&j, nullptr, CHANGE_KIND_NAMES[kind]);
         }
     }
     json_close(&j, ']');
@@ -187,13 +187,13 @@ void summary_put_json(struct buf *out, const struct summary *s, const struct log
     for (size_t i = 0; i < s->n_tables; i++) {
         const struct summary_table *t = &s->tables[i];
         snprintf(name, sizeof name, "%s.%s", t->db, t->name[0] ? t->name : "*");
-        json_open(&j, NULL, '{');
+        json_open(&j, nullptr, '{');
         json_str(&j, "table", name);
         put_counts(&j, t->rows, t->uncounted);
         json_close(&j, '}');
     }
     json_close(&j, ']');
-    json_text(&j, "statement", s->statement.len ? (const char *)s->statement.data : NULL,
+    json_text(&j, "statement", s->statement.len ? (const char *)s->statement.data : nullptr,
               s->statement.len);
     json_bool(&j, "statement_is_cut", s->is_statement_cut);
     json_str(&j, "xa", xa_names[s->xa]);

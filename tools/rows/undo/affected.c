@@ -118,7 +118,7 @@ static void affected_follow_cascades(struct undo *u)
     if (!has_grown) {
         return;
     }
-    if (!account_has(u, u->source.dialect.foreign_key_privileges, NULL) && run_ok(u->r)) {
+    if (!account_has(u, u->source.dialect.foreign_key_privileges, nullptr) && run_ok(u->r)) {
         report_warn(
             "the list of affected tables may be missing cascades: the account needs REFERENCES ON *.* to see all foreign keys");
     }
@@ -218,7 +218,7 @@ static void affected_make_command(struct undo *u)
     if (u->r->options.user) {
         buf_printf(&command, " --db-user %s", u->r->options.user);
     }
-    u->restore_command = run_ok(u->r) ? mem_str(buf_cstr(&command)) : NULL;
+    u->restore_command = run_ok(u->r) ? mem_str(buf_cstr(&command)) : nullptr;
 }
 
 /* After these refusals the undo itself can still succeed, which is quicker than a restore. */

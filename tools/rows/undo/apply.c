@@ -125,7 +125,7 @@ static bool send_events(struct undo *u, const struct buf *events)
     LOCAL_BUF(sql, 2 * (size_t)VALUE_MAX);
     size_t n = (events->len + 2) / 3 * 4;
     buf_str(&sql, "BINLOG '");
-    uint8_t *to = events->err || n + 16 > u->packet_max ? NULL : buf_reserve(&sql, n + 1);
+    uint8_t *to = events->err || n + 16 > u->packet_max ? nullptr : buf_reserve(&sql, n + 1);
     if (!to) {
         return undo_refuse(
             u, "setting",
@@ -251,14 +251,14 @@ static void put_reverse_change(struct statement *s, uint32_t change, uint8_t (*t
     if (kind == ROWS_UPDATE) {
         put_reverse_update(s, t, row, times);
     } else if (kind == ROWS_DELETE) {
-        put_row(s, t, NULL, t->before);
+        put_row(s, t, nullptr, t->before);
     } else {
         for (size_t i = 0; i < t->map.n; i++) {
             if (i >= t->schema.n || !t->schema.columns[i].is_key) {
                 t->after[i].state = CELL_ABSENT;
             }
         }
-        put_row(s, t, t->after, NULL);
+        put_row(s, t, t->after, nullptr);
     }
 }
 
@@ -268,7 +268,7 @@ static void try_setting(struct undo *u, const char *name, const char *value)
     struct attempt attempt = run_attempt(u->r);
     if (run_ok(u->r) && !server_ask(u->r, &u->source, "SET SESSION %s = %s", name, value) &&
         u->source.conn && u->r->failure.number) {
-        run_recover(u->r, attempt, NULL);
+        run_recover(u->r, attempt, nullptr);
     }
 }
 

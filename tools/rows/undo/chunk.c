@@ -51,7 +51,7 @@ struct row *chunk_next_row(struct undo *u, struct chunk *chunk)
             return row;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void chunk_add(struct chunk *chunk, struct row *row, bool by_old_key)

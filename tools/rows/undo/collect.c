@@ -180,7 +180,7 @@ static struct table *find_table(struct undo *u, const struct log_item *item)
     if (!t || !t->is_undone) {
         if (!u->in_mistake ||
             !pattern_matches(u->options->tables, logged->map.db, logged->map.table)) {
-            return NULL;
+            return nullptr;
         }
         t = table_get(u, logged->map.db, logged->map.table);
         table_begin(u, t, item);
@@ -296,12 +296,13 @@ static bool node_has_reached(struct undo *u, const char *file, uint64_t position
 {
     struct run *r = u->r;
     if (!run_read_own_status(r) ||
-        strtoul(run_status(r, STATUS_era_server_id), NULL, 10) != u->source.server_id ||
+        strtoul(run_status(r, STATUS_era_server_id), nullptr, 10) != u->source.server_id ||
         !run_sql(r, "SHOW MASTER STATUS")) {
         return false;
     }
     int order = strverscmp(run_cell(r, 0, "File"), file);
-    return order > 0 || (order == 0 && strtoull(run_cell(r, 0, "Position"), NULL, 10) >= position);
+    return order > 0 ||
+           (order == 0 && strtoull(run_cell(r, 0, "Position"), nullptr, 10) >= position);
 }
 
 /* The nodes' files are those of the source, so positions can be compared, also without GTIDs. */
@@ -313,7 +314,7 @@ static bool wait_for_node(struct undo *u)
         run_explain(r, "The account needs REPLICATION CLIENT (MariaDB: BINLOG MONITOR)");
     }
     LOCAL_STR(file) = mem_str(run_cell(r, 0, "File"));
-    uint64_t position = strtoull(run_cell(r, 0, "Position"), NULL, 10);
+    uint64_t position = strtoull(run_cell(r, 0, "Position"), nullptr, 10);
     struct waiting w = run_begin_wait(r, CATCH_UP_S);
     while (run_ok(r) && !node_has_reached(u, file, position)) {
         if (run_ok(r) &&

@@ -154,13 +154,13 @@ static void search_rows(struct search *s, struct log_item *item)
     struct table_map *map = &item->table->map;
     struct table *t = item->table->known ? item->table->known
                                          : table_find(s->u, map->db, map->table);
-    if (!t || (!item->table->known && schema_describe(&t->schema, map, NULL))) {
+    if (!t || (!item->table->known && schema_describe(&t->schema, map, nullptr))) {
         return;
     }
     item->table->known = t;
     s->before = mem_grow(s->before, map->n, sizeof *s->before);
     s->after = mem_grow(s->after, map->n, sizeof *s->after);
-    while (rows_next(&item->rows, map, s->before, s->after, NULL) > 0) {
+    while (rows_next(&item->rows, map, s->before, s->after, nullptr) > 0) {
         for (size_t i = 0; i < s->n_kinds; i++) {
             const struct suspect *kind = s->kinds[i];
             if (kind->table == t && item->rows.kind != ROWS_INSERT) {
@@ -232,14 +232,14 @@ static void put_conflict(struct json *j, const struct conflict *c)
 {
     char time[LOG_TIME_SIZE + 1];
     log_time_json(c->time, time);
-    json_open(j, NULL, '{');
+    json_open(j, nullptr, '{');
     json_str(j, "table", c->table->label);
     json_str(j, "key", c->key);
     json_str(j, "reason", REASONS[c->reason].name);
-    json_str(j, "column", c->reason == CONFLICT_CHANGED ? c->detail : NULL);
-    json_str(j, "constraint", c->reason == CONFLICT_CHANGED ? NULL : c->detail);
+    json_str(j, "column", c->reason == CONFLICT_CHANGED ? c->detail : nullptr);
+    json_str(j, "constraint", c->reason == CONFLICT_CHANGED ? nullptr : c->detail);
     json_str(j, "gtid", c->cause);
-    json_str(j, "time", c->cause ? time : NULL);
+    json_str(j, "time", c->cause ? time : nullptr);
     json_close(j, '}');
 }
 

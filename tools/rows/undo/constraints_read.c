@@ -34,7 +34,7 @@ bool account_has(struct undo *u, const char *privileges, const char *db)
 
 static void check_sees_foreign_keys(struct undo *u, const struct table *t)
 {
-    if (!account_has(u, u->source.dialect.foreign_key_privileges, NULL)) {
+    if (!account_has(u, u->source.dialect.foreign_key_privileges, nullptr)) {
         undo_refuse(u, "privileges",
                     "the account %s cannot see all foreign keys that may refer to %s.\n"
                     "It needs: GRANT SELECT, REFERENCES ON *.*, without partial revokes",
@@ -98,7 +98,7 @@ void constraints_free(struct table *t)
         mem_free(k);
     }
     mem_free(t->checks);
-    t->checks = NULL;
+    t->checks = nullptr;
 }
 
 /* ---- the questions ---- */
@@ -131,7 +131,7 @@ static bool read_indexes(struct undo *u, struct table *t, bool *unlogged)
             is_usable = list_add_column(&k.own, t, run_cell_in(u->r, rows, i, "COLUMN_NAME")) &&
                         is_usable;
         } while (++i < rows->nrows &&
-                 strtol(run_cell_in(u->r, rows, i, "SEQ_IN_INDEX"), NULL, 10) > 1);
+                 strtol(run_cell_in(u->r, rows, i, "SEQ_IN_INDEX"), nullptr, 10) > 1);
         k.others = k.own;
         is_updated = is_updated || list_is_updated(t, &k.own, false);
         *unlogged = *unlogged || list_is_updated(t, &k.own, true);
@@ -254,7 +254,7 @@ static void take_foreign_keys(struct undo *u, struct table *t, enum constraint_k
     for (size_t first = 0, end; first < rows->nrows; first = end) {
         end = first + 1;
         while (end < rows->nrows &&
-               strtol(run_cell_in(u->r, rows, end, "ORDINAL_POSITION"), NULL, 10) > 1) {
+               strtol(run_cell_in(u->r, rows, end, "ORDINAL_POSITION"), nullptr, 10) > 1) {
             end++;
         }
         take_foreign_key(u, t, kind, rows, first, end);
@@ -285,7 +285,7 @@ static void read_checks(struct undo *u, struct table *t)
             buf_printf(&all, "%s(%s)", all.len ? " AND " : "", clause);
         }
     }
-    t->checks = all.len ? mem_str(buf_cstr(&all)) : NULL;
+    t->checks = all.len ? mem_str(buf_cstr(&all)) : nullptr;
 }
 
 /* `children` is read when the first table needs it. */

@@ -140,7 +140,7 @@ void generated_read(struct undo *u, struct table *t, const struct rows_event *fi
         }
     }
     mem_free(t->fits);
-    t->fits = fits.len ? mem_str(buf_cstr(&fits)) : NULL;
+    t->fits = fits.len ? mem_str(buf_cstr(&fits)) : nullptr;
 }
 
 void generated_reconsider(struct undo *u, struct table *t, const struct rows_event *rows)

@@ -77,7 +77,7 @@ static void add_conflict(struct undo *u, struct table *t, struct row *row, const
     } else if (column != SIZE_MAX) {
         suspect.earlier_hash = key_at_change(u, t, t->columns[column].set_by, false);
     }
-    conflict_add(u, t, row, reason, column == SIZE_MAX ? NULL : t->schema.columns[column].name,
+    conflict_add(u, t, row, reason, column == SIZE_MAX ? nullptr : t->schema.columns[column].name,
                  suspect);
 }
 

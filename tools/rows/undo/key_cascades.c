@@ -104,12 +104,12 @@ void key_cascades_follow(struct undo *u, const struct log_item *item)
         return;
     }
     const struct table *t = table_find(u, map->db, map->table);
-    if (!t || !t->moves || schema_describe(&t->schema, map, NULL)) {
+    if (!t || !t->moves || schema_describe(&t->schema, map, nullptr)) {
         return;
     }
     struct cell *before = mem_array(2 * map->n, sizeof *before), *after = before + map->n;
     u->freed = u->freed ? u->freed : mem_new(FREED_BITS / 8);
-    while (rows_next(&rows, map, before, after, NULL) > 0) {
+    while (rows_next(&rows, map, before, after, nullptr) > 0) {
         follow_row(u, t, item, before, after);
     }
     mem_free(before);

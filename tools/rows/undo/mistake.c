@@ -120,7 +120,7 @@ struct row *mistake_find_key(const struct undo *u, uint64_t key)
             return row;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void slots_put(struct undo *u, const struct row *row)
@@ -169,7 +169,7 @@ static void follow_update(struct undo *u, struct table *t, struct row *row, uint
         }
     }
     uint64_t to = may_move ? value_hash_cells(u, t, &t->map, &t->key, t->after) : from;
-    struct row *former = to == from ? NULL : mistake_find_key(u, to);
+    struct row *former = to == from ? nullptr : mistake_find_key(u, to);
     if (former) {
         former->is_replaced = true;
         note_move(u, former);

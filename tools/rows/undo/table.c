@@ -29,7 +29,7 @@ void tables_tell_decoder(const struct undo *u, struct log_decoder *decoder)
     for (const struct table *t = u->tables; t; t = t->next) {
         pattern_append(&list, t->db, t->name);
     }
-    log_decoder_want_tables(decoder, list.err ? NULL : buf_cstr(&list));
+    log_decoder_want_tables(decoder, list.err ? nullptr : buf_cstr(&list));
 }
 
 struct table *table_by_number(const struct undo *u, unsigned number)
@@ -92,7 +92,7 @@ static bool item_names_column(const char *item, size_t n, const struct table *t,
 static const char *next_item(const char *item)
 {
     const char *comma = strchr(item, ',');
-    return comma ? comma + 1 : NULL;
+    return comma ? comma + 1 : nullptr;
 }
 
 enum column_role table_column_role(const struct undo *u, const struct table *t, size_t column)
@@ -145,7 +145,7 @@ static void check_engine(struct undo *u, struct table *t)
         "WHERE %s AND INDEX_NAME = 'PRIMARY') AS Parts FROM information_schema.TABLES WHERE %s",
         buf_cstr(&where), buf_cstr(&where));
     const char *engine = run_cell(u->r, 0, "ENGINE"), *type = run_cell(u->r, 0, "TABLE_TYPE");
-    t->has_primary_index = strtol(run_cell(u->r, 0, "Parts"), NULL, 10) > 0;
+    t->has_primary_index = strtol(run_cell(u->r, 0, "Parts"), nullptr, 10) > 0;
     if (!strcasecmp(type, "SYSTEM VERSIONED")) {
         table_note_refusal(t, "engine",
                            "%s is system-versioned. Its old rows are in SELECT ... FOR SYSTEM_TIME",

@@ -35,7 +35,7 @@ void triggers_check(struct undo *u, struct table *t)
         const char *name = run_cell_in(u->r, rows, i, "TRIGGER_NAME");
         if (value_is_yes(run_cell_in(u->r, rows, i, "Copies"))) {
             undo_refuse(u, "schema_change", MSG_ONLINE_SCHEMA_CHANGE, t->label, name);
-        } else if (strtoll(run_cell_in(u->r, rows, i, "Created"), NULL, 10) >
+        } else if (strtoll(run_cell_in(u->r, rows, i, "Created"), nullptr, 10) >
                    (long long)u->first.time) {
             report_warn(MSG_NEWER_TRIGGER, name, t->label);
         }

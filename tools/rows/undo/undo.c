@@ -48,9 +48,9 @@ static bool set_up_session(struct undo *u)
     server_ask(
         r, s,
         "SELECT @@lower_case_table_names AS folds, @@max_allowed_packet AS packet, CONNECTION_ID() AS id");
-    u->folds_names = strtol(run_cell(r, 0, "folds"), NULL, 10) != 0;
-    u->packet_max = strtoul(run_cell(r, 0, "packet"), NULL, 10);
-    u->own_thread = (uint32_t)strtoul(run_cell(r, 0, "id"), NULL, 10);
+    u->folds_names = strtol(run_cell(r, 0, "folds"), nullptr, 10) != 0;
+    u->packet_max = strtoul(run_cell(r, 0, "packet"), nullptr, 10);
+    u->own_thread = (uint32_t)strtoul(run_cell(r, 0, "id"), nullptr, 10);
     s->extra_time = STATEMENT_S;
     s->stops_at_signal = true;
     return run_ok(r);
@@ -84,7 +84,7 @@ static bool check_not_replica(struct undo *u)
     bool is_replica;
     if (s->dialect.has_named_connections) { /* SHOW REPLICA STATUS would need another privilege */
         server_ask(r, s, "SHOW GLOBAL STATUS LIKE 'Slaves_running'");
-        is_replica = strtol(run_cell(r, 0, "Value"), NULL, 10) > 0;
+        is_replica = strtol(run_cell(r, 0, "Value"), nullptr, 10) > 0;
     } else {
         is_replica = server_look_at_replication(r, s) && s->channels;
     }
@@ -242,7 +242,7 @@ static void put_json(const struct undo *u, struct json *j)
     json_open(j, "tables", '[');
     for (const struct table *t = u->tables; t; t = t->next) {
         if (t->is_undone) {
-            json_open(j, NULL, '{');
+            json_open(j, nullptr, '{');
             json_str(j, "table", t->label);
             for (size_t kind = 0; kind < ROWS_KINDS; kind++) {
                 json_u64(j, kinds[kind],
@@ -257,7 +257,7 @@ static void put_json(const struct undo *u, struct json *j)
     conflicts_put_json(u, j);
     json_open(j, "committed", '[');
     for (size_t at = 0; at < u->committed.len; at += strlen(committed + at) + 1) {
-        json_str(j, NULL, committed + at);
+        json_str(j, nullptr, committed + at);
     }
     json_close(j, ']');
 }
@@ -374,7 +374,7 @@ static void restore_all(struct undo *u)
         struct attempt attempt = run_attempt(r);
         bool is_committed = restore_batch(u, range);
         if (!run_ok(r) && r->failure.number == ER_DEADLOCK && ++tries < TRIES) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             conflicts_keep(u, conflicts);
             server_ask(r, &u->source, "SET " SESSION_TO_COMPARE);
             continue;
@@ -390,7 +390,7 @@ static void restore_all(struct undo *u)
             u->n_restored += rows_to_restore(u, range);
             note_commit(u);
             if (range.begin == 0 && run_recover(r, attempt, "after the commit")) {
-                u->refusal = NULL;
+                u->refusal = nullptr;
             }
         }
         end = range.begin;

@@ -36,7 +36,7 @@ void value_set_selected(const struct table_map_column *column, const struct resu
     buf_reset(&to->text);
     to->is_null = !text;
     if (text && is_float(column)) {
-        buf_printf(&to->text, "%.17g", strtod(text, NULL));
+        buf_printf(&to->text, "%.17g", strtod(text, nullptr));
     } else if (text) {
         buf_bytes(&to->text, text, n);
     }

@@ -10,7 +10,7 @@
 
 static bool batch_read_names(struct comparison *c, const char *sql, struct lines *names)
 {
-    pair_share(c, NULL, ON_SOURCE, NULL, "%s", sql);
+    pair_share(c, nullptr, ON_SOURCE, nullptr, "%s", sql);
     for (size_t i = 0; i < c->answers[SOURCE].nrows; i++) {
         lines_add(names, pair_value(c, SOURCE, i, 0));
     }
@@ -79,8 +79,8 @@ bool batch_read(struct comparison *c, const char *schema, const struct lines *na
     LOCAL_BUF(where, RUN_TEXT_MAX);
     b->schema = schema;
     b->n = names->n - first < BATCH_TABLES ? names->n - first : BATCH_TABLES;
-    b->after = first ? names->all[first - 1] : NULL;
-    b->up_to = first + b->n < names->n ? names->all[first + b->n - 1] : NULL;
+    b->after = first ? names->all[first - 1] : nullptr;
+    b->up_to = first + b->n < names->n ? names->all[first + b->n - 1] : nullptr;
     /* The catalog may leave out a table that is locked, so one without a row is compared. */
     for (size_t i = 0; i < b->n; i++) {
         b->tables[i] = (struct batch_table){.name = names->all[first + i],
@@ -88,7 +88,7 @@ bool batch_read(struct comparison *c, const char *schema, const struct lines *na
     }
     if (batch_put_condition(b, ~0u, "TABLE_SCHEMA", "TABLE_NAME", &where) &&
         pair_share(
-            c, NULL, ON_SOURCE, NULL,
+            c, nullptr, ON_SOURCE, nullptr,
             "SELECT TABLE_NAME, TABLE_TYPE, ENGINE, TABLE_TYPE <> 'TEMPORARY' AND " IS_USER_TABLE
             ", " IS_COMPARED " FROM information_schema.TABLES WHERE %s",
             buf_cstr(&where))) {

@@ -113,7 +113,7 @@ bool column_definitions_is_lost(struct run *r, const struct server *s, const str
     const char *type = run_cell_in(r, columns, i, "DATA_TYPE"),
                *printed = run_cell_in(r, columns, i, "printed");
     if (!strcmp(type, "float")) {
-        return (float)strtod(printed, NULL) != (float)strtod(buf_cstr(values), NULL);
+        return (float)strtod(printed, nullptr) != (float)strtod(buf_cstr(values), nullptr);
     }
     if (strstr(type, "char") && s->dialect.prints_defaults_in_hex) {
         return false;

@@ -145,7 +145,7 @@ static void proof_say_equal(struct comparison *c, const struct table *t, const c
 {
     struct run *r = c->r;
     run_say(r, "  %s is equal in %s", t->label, which_rows);
-    json_open(&r->json, NULL, '{');
+    json_open(&r->json, nullptr, '{');
     json_str(&r->json, "database", t->database);
     json_str(&r->json, "table", t->name);
     json_close(&r->json, '}');
@@ -246,7 +246,7 @@ static void proof_search_unlogged_ddl(struct proof *p)
     const char *tables = server_value(
         p->r, p->replica,
         "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA" IS_USER_SCHEMA);
-    if (strtoull(tables, NULL, 10) > SEARCHED_TABLES) {
+    if (strtoull(tables, nullptr, 10) > SEARCHED_TABLES) {
         p->unfinished =
             "it has too many tables to search them for DDL that the crash may have left unlogged";
         return;
@@ -301,7 +301,7 @@ static void proof_run(struct proof *p, enum compare_scope scope, const struct ch
         proof_search_unlogged_ddl(p);
     }
     if (run_ok(r) && scope == COMPARE_ALL) {
-        p->pass.renames_since = (uint64_t)time(NULL);
+        p->pass.renames_since = (uint64_t)time(nullptr);
         pass_compare_all(&p->c);
     } else {
         proof_each_table(p, &unsafe, proof_compare_table);
@@ -357,7 +357,7 @@ bool compare_with_source(struct run *r, struct server *s, const struct compare_r
     json_close(&r->json, ']');
     json_open(&r->json, "not_compared", '[');
     for (size_t i = 0; i < p->omitted.n; i++) {
-        json_str(&r->json, NULL, p->omitted.all[i]);
+        json_str(&r->json, nullptr, p->omitted.all[i]);
     }
     json_close(&r->json, ']');
     *verdict = (struct compare_verdict){proof_conclude(p), p->unfinished};

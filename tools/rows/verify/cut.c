@@ -47,7 +47,7 @@ void cut_erase(struct run *r, uint32_t server_id)
     for (size_t n = run_sql(r, "SHOW CUT ROWS %" PRIu32, server_id) ? r->rows.nrows : 0; n; n--) {
         cut_store_part(r, server_id, n - 1, "");
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
 }
 
 /* *list points into `stored`. */
@@ -77,7 +77,7 @@ static bool cut_list_tables(enum flavour flavour, struct span list, struct lines
     struct cur c = cur_of(list.data, list.len);
     for (struct span body = {}, row; cut_rows_next(&c, &body, &row);) {
         struct table_map map;
-        if (table_map_read_body(flavour, body, &map, NULL)) {
+        if (table_map_read_body(flavour, body, &map, nullptr)) {
             return false;
         }
         LOCAL_STR(line) = mem_printf("%s\t%s", map.db, map.table);
@@ -101,7 +101,7 @@ static bool cut_add_keys(struct table *t, struct table_map *map, struct cur list
     LOCAL_BUF(key, RUN_TEXT_MAX);
     struct cell *cells = mem_array(map->n + 1, sizeof *cells);
     struct span next_body = {};
-    bool is_known = !schema_describe(&t->schema, map, NULL);
+    bool is_known = !schema_describe(&t->schema, map, nullptr);
     do {
         is_known = is_known && cut_rows_read(row, map, cells) &&
                    table_logged_key(t, map, cells, cells, &key);
@@ -120,7 +120,7 @@ static bool cut_step(struct comparison *c, struct table *t, void *arg)
     for (struct span body = {}, row; work->has_keys && cut_rows_next(&list, &body, &row);
          body.len = 0) {
         struct table_map map;
-        if (body.len && !table_map_read_body(c->source.dialect.flavour, body, &map, NULL)) {
+        if (body.len && !table_map_read_body(c->source.dialect.flavour, body, &map, nullptr)) {
             if (!strcmp(map.db, t->database) && !strcmp(map.table, t->name)) {
                 work->has_keys = cut_add_keys(t, &map, list, row, &keys);
             }
@@ -138,7 +138,7 @@ const char *cut_compare(struct comparison *c, uint64_t change)
     LOCAL_BUF(stored, STORED_MAX);
     LOCAL_LINES(tables);
     struct span list;
-    const char *unfinished = NULL;
+    const char *unfinished = nullptr;
     if (!cut_load(c->r, c->servers[REPLICA]->server_id, change, &stored, &list) ||
         !cut_list_tables(c->source.dialect.flavour, list, &tables)) {
         return "the cluster has no complete list of the rows that its rewind has cut";
@@ -148,7 +148,7 @@ const char *cut_compare(struct comparison *c, uint64_t change)
         struct cut_table_work work = {.list = list};
         char *name = tables.all[i];
         const char *database = strsep(&name, "\t");
-        table_init(&t, database, name, NULL);
+        table_init(&t, database, name, nullptr);
         pass_run_steps(c, &t, cut_step, &work);
         if (!work.has_keys && t.exact.n && !t.is_small) {
             unfinished = "its rewind has cut rows of a large table, and their keys are unknown";

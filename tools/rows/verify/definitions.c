@@ -187,7 +187,8 @@ static void definitions_put_body(const char *at, struct buf *out)
             is_blank = false;
             /* The catalog drops the escape of a quote, so a quote may have no partner on its line.
              */
-            const char *close = strchr("'\"`", *at) ? memchr(end, *at, strcspn(end, "\n")) : NULL;
+            const char *close = strchr("'\"`", *at) ? memchr(end, *at, strcspn(end, "\n"))
+                                                    : nullptr;
             end = close ? close + 1 : end;
             buf_printf(out, "%s%.*s", needs_blank ? " " : "", (int)(end - at), at);
         }
@@ -229,12 +230,12 @@ static bool definitions_read(struct listing *l, enum side side, struct lines *li
     enum { LOCK_WAIT_TIMEOUT = 1205, DEADLOCK = 1213, SKIPPED_FOR_DDL = 1684 };
     struct comparison *c = l->c;
     const struct result *warnings = &c->r->rows;
-    pair_read(c, NULL, 1u << side, "%s", l->sql);
+    pair_read(c, nullptr, 1u << side, "%s", l->sql);
     definitions_take_lines(l, &c->answers[side], lines);
     bool is_complete = true;
     if (c->answers[side].warnings && server_ask(c->r, c->servers[side], "SHOW WARNINGS")) {
         for (size_t i = 0; i < warnings->nrows; i++) {
-            unsigned long code = strtoul(run_cell_in(c->r, warnings, i, "Code"), NULL, 10);
+            unsigned long code = strtoul(run_cell_in(c->r, warnings, i, "Code"), nullptr, 10);
             is_complete = is_complete && code != LOCK_WAIT_TIMEOUT && code != DEADLOCK &&
                           code != SKIPPED_FOR_DDL;
         }
@@ -317,7 +318,7 @@ static char *definitions_version(const struct lines *lines, const char *prefix)
             exists = true;
         }
     }
-    return exists ? mem_str(text.len ? buf_cstr(&text) : "exists") : NULL;
+    return exists ? mem_str(text.len ? buf_cstr(&text) : "exists") : nullptr;
 }
 
 /* The list of schemas has reported it then, perhaps in an earlier turn. */
@@ -392,7 +393,7 @@ static bool definitions_agree_at_once(struct listing *l)
     struct comparison *c = l->c;
     LOCAL_LINES(on_source);
     LOCAL_LINES(on_replica);
-    if (!pair_share(c, NULL, ON_BOTH, NULL, "%s", l->sql) || c->answers[SOURCE].warnings ||
+    if (!pair_share(c, nullptr, ON_BOTH, nullptr, "%s", l->sql) || c->answers[SOURCE].warnings ||
         c->answers[REPLICA].warnings) {
         return false;
     }
@@ -476,7 +477,7 @@ static void definitions_compare_list(const struct part *part, const struct catal
     struct listing l = {.c = c,
                         .what = list->what,
                         .sql = sql,
-                        .schema = part->batch ? part->batch->schema : NULL,
+                        .schema = part->batch ? part->batch->schema : nullptr,
                         .reported = part->reported,
                         .is_in_schema = is_in_schema,
                         .has_body = strstr(list->version_facts, "_DEFINITION") ||
@@ -555,8 +556,8 @@ static void definitions_compare_some_events(const struct part *part, const char 
         return;
     }
     unsigned long long soon = strtoull(
-        server_value(c->r, &c->source, "SELECT (UTC_TIMESTAMP() + INTERVAL 10 MINUTE) + 0"), NULL,
-        10);
+        server_value(c->r, &c->source, "SELECT (UTC_TIMESTAMP() + INTERVAL 10 MINUTE) + 0"),
+        nullptr, 10);
     LOCAL_STR(from) = mem_printf("information_schema.EVENTS WHERE IFNULL(" IN_UTC(
                                      "IFNULL(EXECUTE_AT, ENDS)") " > CAST(%llu AS DATETIME), 1)",
                                  soon - soon % 100);
@@ -575,11 +576,11 @@ static void definitions_compare_events(const struct part *part)
     enum { FACTS_BYTES = 500, ANSWER_BYTES = RESULT_MAX / 16 };
     struct comparison *c = part->c;
     pair_share(
-        c, NULL, ON_BOTH, NULL,
+        c, nullptr, ON_BOTH, nullptr,
         "SELECT CEILING(SUM(LENGTH(EVENT_DEFINITION) + %d) / %de0) FROM information_schema.EVENTS",
         FACTS_BYTES, ANSWER_BYTES);
-    unsigned long on_source = strtoul(pair_value(c, SOURCE, 0, 0), NULL, 10),
-                  on_replica = strtoul(pair_value(c, REPLICA, 0, 0), NULL, 10),
+    unsigned long on_source = strtoul(pair_value(c, SOURCE, 0, 0), nullptr, 10),
+                  on_replica = strtoul(pair_value(c, REPLICA, 0, 0), nullptr, 10),
                   answers = on_source ? on_source : on_replica > 0;
     for (unsigned long i = 0; i < answers && pair_continues(c); i++) {
         LOCAL_STR(condition) =
@@ -600,7 +601,7 @@ void definitions_compare_prepared_xa(struct comparison *c)
                                                 .name_column = DATA_COLUMN});
     if (!run_ok(c->r) && c->r->failure.number == NEEDS_PRIVILEGE) {
         if (!c->servers[REPLICA]->dialect.needs_xa_comparison) {
-            run_recover(c->r, attempt, NULL);
+            run_recover(c->r, attempt, nullptr);
         }
         run_explain(c->r, "The account of --db-user needs XA_RECOVER_ADMIN.");
     }

@@ -67,9 +67,9 @@ static uint64_t keyless_scan_buckets(struct comparison *c, struct table *t, stru
     }
     for (enum side side = SOURCE; side < SIDES; side++) {
         for (size_t i = 0; i < c->answers[side].nrows; i++) {
-            struct bucket *b = &buckets[strtoul(pair_value(c, side, i, 0), NULL, 10) % BUCKETS];
-            b->rows[side] = strtoull(pair_value(c, side, i, 1), NULL, 10);
-            b->sum[side] = strtoull(pair_value(c, side, i, 2), NULL, 10);
+            struct bucket *b = &buckets[strtoul(pair_value(c, side, i, 0), nullptr, 10) % BUCKETS];
+            b->rows[side] = strtoull(pair_value(c, side, i, 1), nullptr, 10);
+            b->sum[side] = strtoull(pair_value(c, side, i, 2), nullptr, 10);
         }
     }
     uint64_t rows = 0;
@@ -113,11 +113,11 @@ static void keyless_settle(struct comparison *c, struct table *t, const struct b
 uint64_t keyless_compare(struct comparison *c, struct table *t)
 {
     if (!keyless_may_scan(c, t) ||
-        !pair_share(c, t, ON_BOTH, NULL, "SELECT COUNT(*), SUM(%s) FROM %s", buf_cstr(&t->row_sum),
-                    buf_cstr(&t->from))) {
+        !pair_share(c, t, ON_BOTH, nullptr, "SELECT COUNT(*), SUM(%s) FROM %s",
+                    buf_cstr(&t->row_sum), buf_cstr(&t->from))) {
         return 0;
     }
-    t->estimated_rows = strtoull(pair_value(c, SOURCE, 0, 0), NULL, 10);
+    t->estimated_rows = strtoull(pair_value(c, SOURCE, 0, 0), nullptr, 10);
     if (pair_sums_agree(c)) {
         return t->estimated_rows;
     }

@@ -48,7 +48,7 @@ void lossless_take_columns(struct run *r, const struct result *columns, bool is_
         bool is_end = !strcmp(expression, "ROW END");
         if (!is_end && strcmp(expression, "ROW START") != 0) {
             lossless_add(r, t, name,
-                         (enum exact_kind)strtoul(run_cell_in(r, columns, i, "kind"), NULL, 10),
+                         (enum exact_kind)strtoul(run_cell_in(r, columns, i, "kind"), nullptr, 10),
                          columns, i);
             t->columns[t->n - 1].is_computed = expression[0];
             continue;
@@ -109,7 +109,7 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
 {
     struct gtid_set *gtids = gtid_set_new(source->dialect.flavour);
     struct waiting w = {.began = clock_seconds(), .timeout = QUIET_MOMENT_S};
-    LOCAL_STR(text) = NULL;
+    LOCAL_STR(text) = nullptr;
     while (run_ok(r) && !source->dialect.has_binlog_snapshot) {
         mem_free(text);
         text = mem_str(server_value(r, source, "SELECT @@GLOBAL.gtid_executed"));
@@ -129,11 +129,11 @@ struct gtid_set *lossless_begin_unlocked_snapshot(struct run *r, struct server *
                    *position = run_variable(r, &r->rows, "binlog_snapshot_", "position");
         sql_literal(&file, "", name);
         text = mem_str(server_value(r, source, "SELECT BINLOG_GTID_POS(%s, %llu)", buf_cstr(&file),
-                                    strtoull(position, NULL, 10)));
+                                    strtoull(position, nullptr, 10)));
     }
     /* BINLOG_GTID_POS returns NULL if it cannot tell, and "" for a server without transactions. */
-    if (run_ok(r) &&
-        (!result_value(&r->rows, 0, 0, NULL) || gtid_set_parse(gtids, text, strlen(text), NULL))) {
+    if (run_ok(r) && (!result_value(&r->rows, 0, 0, nullptr) ||
+                      gtid_set_parse(gtids, text, strlen(text), nullptr))) {
         run_fail(r, ERROR_server_unsupported, "%s does not report the GTIDs of a snapshot",
                  source->name);
     }

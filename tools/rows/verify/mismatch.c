@@ -47,7 +47,7 @@ struct shown_value {
 static struct shown_value mismatch_read_value(const char *cell)
 {
     const char *comma = strchr(cell, ',');
-    return comma ? (struct shown_value){strtoll(cell, NULL, 10), comma + 1}
+    return comma ? (struct shown_value){strtoll(cell, nullptr, 10), comma + 1}
                  : (struct shown_value){-1, "NULL"};
 }
 
@@ -165,7 +165,7 @@ void mismatch_say(const struct run *r, const struct mismatch *m, const char *sou
 
 void mismatch_put_json(struct json *j, const struct mismatch *m)
 {
-    json_open(j, NULL, '{');
+    json_open(j, nullptr, '{');
     json_str(j, "object", m->object);
     json_bool(j, "is_row", m->is_row);
     json_str(j, "key", m->key);

@@ -28,7 +28,7 @@ enum {
 
 static unsigned long pair_session_id(struct run *r, struct server *s)
 {
-    return strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), NULL, 10);
+    return strtoul(server_value(r, s, "SELECT CONNECTION_ID()"), nullptr, 10);
 }
 
 static bool pair_set_up_session(struct run *r, struct server *s)
@@ -154,9 +154,9 @@ static void pair_cancel(struct comparison *c, enum side side, struct server *s)
     struct attempt attempt = run_attempt(r);
     if (!server_poll(r, s, run_ok(r) ? r->node->timeout * 1000 : 0, &c->answers[side])) {
         conn_close(s->conn);
-        s->conn = NULL;
+        s->conn = nullptr;
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     run_cleanup_end(r, &cleanup);
 }
 
@@ -304,7 +304,7 @@ bool pair_share(struct comparison *c, const struct table *t, unsigned sides, con
 
 const char *pair_value(const struct comparison *c, enum side side, size_t row, size_t column)
 {
-    const char *value = result_value(&c->answers[side], row, column, NULL);
+    const char *value = result_value(&c->answers[side], row, column, nullptr);
     return value ? value : "";
 }
 
@@ -344,9 +344,9 @@ struct gtid_set *pair_source_gtids(struct comparison *c)
     LOCAL_GTIDS(owned) =
         c->source.dialect.has_gtid_sets
             ? gtid_set_of_owned(server_value(r, &c->source, "SELECT @@GLOBAL.gtid_owned"))
-            : NULL;
+            : nullptr;
     if (!server_look(r, &c->source)) {
-        return NULL;
+        return nullptr;
     }
     struct gtid_set *all = gtid_set_copy(c->source.has);
     if (owned) {

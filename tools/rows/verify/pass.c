@@ -97,7 +97,7 @@ void pass_run_steps(struct comparison *c, struct table *t, table_step *step, voi
         failures = run_ok(r) ? 0 : failures + (is_locked ? LOCK_WAIT_COST : 1);
         if (failures) {
             LOCAL_STR(error) = mem_str(r->failure.text);
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
             clock_sleep((int)failures * RETRY_MS);
             if (is_locked && failures >= TRIES && pass_outwaits_lock(c, failing_since)) {
                 failures -= LOCK_WAIT_COST;
@@ -176,7 +176,7 @@ static void pass_walk_table(struct comparison *c, struct table *t, struct table_
 {
     scan_show_walk(c->pass->member, t->label, &p->walk);
     pass_run_steps(c, t, pass_step, p);
-    scan_show_walk(c->pass->member, NULL, NULL);
+    scan_show_walk(c->pass->member, nullptr, nullptr);
     mem_free(p->walk.after);
     if (pair_continues(c) && t->exact.n) {
         pass_count_table(c, t);
@@ -185,7 +185,7 @@ static void pass_walk_table(struct comparison *c, struct table *t, struct table_
 
 void pass_compare_table(struct comparison *c, struct table *t)
 {
-    pass_walk_table(c, t, &(struct table_progress){.id = NULL});
+    pass_walk_table(c, t, &(struct table_progress){.id = nullptr});
 }
 
 /* ---- one schema ---- */
@@ -254,7 +254,7 @@ static void pass_compare_definitions(struct comparison *c, struct schema_progres
     struct batch *b = &s->batch;
     size_t first = pass_first_due(c->pass, s, 'D');
     c->pass->table = s->name;
-    while (pair_continues(c) && !pass_has_passed(c->pass, s->name, 'R', NULL) &&
+    while (pair_continues(c) && !pass_has_passed(c->pass, s->name, 'R', nullptr) &&
            batch_read(c, s->name, &s->tables, first, b)) {
         scan_begin_step(c->pass->member, clock_seconds());
         definitions_compare_batch(c, b, for_operator);
@@ -277,8 +277,8 @@ static void pass_resume_walk(const char *place, struct table_progress *p)
     const char *id = strsep(&key, " "), *rows = strsep(&key, " "), *hash = strsep(&key, " ");
     if (key && !strcmp(p->id, id)) {
         p->walk = (struct walk){.after = mem_str(key),
-                                .key_hash = (uint32_t)strtoul(hash, NULL, 10),
-                                .rows = strtoull(rows, NULL, 10)};
+                                .key_hash = (uint32_t)strtoul(hash, nullptr, 10),
+                                .rows = strtoull(rows, nullptr, 10)};
         p->is_at_place = true;
     }
 }
@@ -289,10 +289,10 @@ static bool pass_is_empty_on_both(struct comparison *c, const struct table *t)
 {
     struct attempt attempt = run_attempt(c->r);
     LOCAL_STR(sql) = mem_printf("SELECT 1 FROM %s LIMIT 1", t->quoted);
-    bool is_empty = pair_share(c, t, ON_SOURCE, NULL, "%s", sql) && !c->answers[SOURCE].nrows &&
+    bool is_empty = pair_share(c, t, ON_SOURCE, nullptr, "%s", sql) && !c->answers[SOURCE].nrows &&
                     pair_read(c, t, ON_REPLICA, "%s", sql) && !c->answers[REPLICA].nrows;
     if (!run_ok(c->r) && c->r->failure.number) {
-        run_recover(c->r, attempt, NULL);
+        run_recover(c->r, attempt, nullptr);
     }
     return is_empty;
 }
@@ -308,7 +308,7 @@ static void pass_compare_rows_of(struct comparison *c, const char *schema,
     LOCAL_STR(end) = pass_place_of(schema, 'R', name, ".");
     struct table_progress p = {
         .id = id, .bytes_before = bytes_before, .bytes = bytes_after - bytes_before};
-    table_init(&t, schema, name, NULL);
+    table_init(&t, schema, name, nullptr);
     pass_resume_walk(pass->place, &p);
     pass->table = t.quoted;
     scan_begin_step(pass->member, clock_seconds());
@@ -378,15 +378,15 @@ static void pass_compare_schemas(struct comparison *c)
     LOCAL_LINES(schemas);
     batch_list_schemas(c, &all);
     for (size_t i = 0; i < all.n; i++) {
-        if (c->renamed ? renames_have(c->renamed, all.all[i], NULL)
+        if (c->renamed ? renames_have(c->renamed, all.all[i], nullptr)
                        : pattern_may_match_in(pass->tables, all.all[i])) {
             lines_add(&schemas, all.all[i]);
         }
     }
-    uint64_t *before = sizes_before_each(c, NULL, &schemas);
+    uint64_t *before = sizes_before_each(c, nullptr, &schemas);
     pass->bytes_total = before[schemas.n];
     for (size_t i = 0; i < schemas.n && pair_continues(c); i++) {
-        if (!pass_has_passed(pass, schemas.all[i], 'S', NULL)) { /* after both phases */
+        if (!pass_has_passed(pass, schemas.all[i], 'S', nullptr)) { /* after both phases */
             pass_compare_schema(c, schemas.all[i], before[i], before[i + 1] - before[i]);
         }
     }
@@ -403,7 +403,7 @@ static void pass_compare_renamed(struct comparison *c)
     LOCAL_LINES(renamed);
     scan_leave(pass->member);
     extra.member = scan_member(scan, 0);
-    extra.on_progress = NULL;
+    extra.on_progress = nullptr;
     c->pass = &extra;
     c->renamed = &renamed;
     struct log_decoder *decoder = renames_open(c, pass->renames_since);
@@ -417,7 +417,7 @@ static void pass_compare_renamed(struct comparison *c)
     }
     log_decoder_close(decoder);
     c->pass = pass;
-    c->renamed = NULL;
+    c->renamed = nullptr;
     scan_free(scan);
 }
 
@@ -456,7 +456,7 @@ bool pass_run(struct run *r, struct server *replica, struct pass *pass)
         privileges_need_to_see(r, &c->source, true) && pair_await(c)) {
         pass_compare_all(c);
     }
-    r->tick = NULL;
+    r->tick = nullptr;
     pair_close(c);
     scan_add_work(pass->member, c->worked_s, clock_seconds());
     mem_free(c);

@@ -55,11 +55,11 @@ static char *ranges_find_nth(struct comparison *c, struct table *t, enum side si
 {
     LOCAL_STR(sql) = ranges_select_nth(t, range, n);
     if (side == SOURCE) {
-        pair_share(c, t, ON_SOURCE, NULL, "%s", sql);
+        pair_share(c, t, ON_SOURCE, nullptr, "%s", sql);
     } else {
         pair_read(c, t, ON_REPLICA, "%s", sql);
     }
-    return mem_str(result_value(&c->answers[side], 0, 0, NULL));
+    return mem_str(result_value(&c->answers[side], 0, 0, nullptr));
 }
 
 /* Returns the end of the next range, which the caller frees. NULL: it is the last one. All passes
@@ -68,7 +68,7 @@ static char *ranges_find_end(struct comparison *c, struct table *t, struct walk 
                              uint64_t size)
 {
     const struct walk *ahead = scan_walk_ahead(c->pass->member, walk);
-    LOCAL_STR(meeting) = mem_str(ahead ? ahead->after : NULL);
+    LOCAL_STR(meeting) = mem_str(ahead ? ahead->after : nullptr);
     LOCAL_STR(nth) = ranges_select_nth(t, (struct range){walk->after, meeting}, size);
     LOCAL_STR(key) = mem_printf("the end of the range of %s %" PRIu32 " %s%s", t->label,
                                 t->key_hash, walk->after ? "after " : "",
@@ -80,7 +80,7 @@ static char *ranges_find_end(struct comparison *c, struct table *t, struct walk 
     } else {
         pair_share(c, t, ON_SOURCE, key, "%s", nth);
     }
-    return mem_str(result_value(&c->answers[SOURCE], 0, 0, NULL));
+    return mem_str(result_value(&c->answers[SOURCE], 0, 0, nullptr));
 }
 
 static bool ranges_list(struct comparison *c, struct table *t, struct range range, unsigned limit)
@@ -88,7 +88,7 @@ static bool ranges_list(struct comparison *c, struct table *t, struct range rang
     LOCAL_STR(condition) = ranges_condition(t, range);
     LOCAL_BUF(sql, COMPARE_SQL_MAX);
     rows_put_select(t, "", condition, &sql);
-    return pair_share(c, t, ON_BOTH, NULL, "%s ORDER BY %s LIMIT %u", buf_cstr(&sql),
+    return pair_share(c, t, ON_BOTH, nullptr, "%s ORDER BY %s LIMIT %u", buf_cstr(&sql),
                       buf_cstr(&t->order), limit);
 }
 
@@ -96,10 +96,10 @@ static bool ranges_sums_agree(struct comparison *c, struct table *t, struct rang
                               uint64_t counts[SIDES])
 {
     LOCAL_STR(condition) = ranges_condition(t, range);
-    pair_share(c, t, ON_BOTH, NULL, "SELECT COUNT(*), SUM(%s) FROM %s WHERE %s",
+    pair_share(c, t, ON_BOTH, nullptr, "SELECT COUNT(*), SUM(%s) FROM %s WHERE %s",
                buf_cstr(&t->row_sum), buf_cstr(&t->from), condition);
     for (enum side side = SOURCE; side < SIDES; side++) {
-        counts[side] = strtoull(pair_value(c, side, 0, 0), NULL, 10);
+        counts[side] = strtoull(pair_value(c, side, 0, 0), nullptr, 10);
     }
     return pair_sums_agree(c);
 }
@@ -128,7 +128,7 @@ static void ranges_narrow(struct comparison *c, struct table *t, struct range ra
     for (unsigned i = 0; (!i || after) && rows_are_wanted(c, t); i++) {
         char *end = i < PARTS
                         ? ranges_find_nth(c, t, fuller, (struct range){after, range.up_to}, size)
-                        : NULL;
+                        : nullptr;
         struct range part = {after, end ? end : range.up_to};
         if (!ranges_sums_agree(c, t, part, part_counts)) {
             ranges_narrow(c, t, part, part_counts, depth + 1, keys);
@@ -180,7 +180,7 @@ void ranges_compare_next(struct comparison *c, struct table *t, struct walk *wal
 void ranges_compare_first_rows(struct comparison *c, struct table *t)
 {
     LOCAL_LINES(keys);
-    if (ranges_list(c, t, (struct range){NULL, NULL}, FIRST_ROWS)) {
+    if (ranges_list(c, t, (struct range){nullptr, nullptr}, FIRST_ROWS)) {
         rows_add_doubts(c, &keys);
         rows_settle(c, t, &keys);
     }

@@ -36,7 +36,7 @@ struct statement_names {
 static void renames_collect(void *arg, const struct query_name *name)
 {
     struct statement_names *names = arg;
-    LOCAL_STR(schema) = renames_key(name->db, NULL);
+    LOCAL_STR(schema) = renames_key(name->db, nullptr);
     LOCAL_STR(table) = renames_key(name->db, name->table);
     lines_add(&names->keys, schema);
     lines_add(&names->keys, table);
@@ -69,7 +69,7 @@ struct log_decoder *renames_open(struct comparison *c, uint64_t since)
     struct log_item first; /* it is the beginning of a transaction, and so has no statement */
     struct span format;
     if (!decoder) {
-        return NULL;
+        return nullptr;
     }
     log_decoder_want_tables(decoder, "mysql.none"); /* only the statements are needed */
     (void)log_decoder_next(decoder, &first);

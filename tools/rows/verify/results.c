@@ -30,7 +30,7 @@ bool results_read(struct run *r, uint32_t server_id, struct verification *v, uin
         run_fail_version(r, "Record");
     }
     v->server_id = server_id;
-    *now = strtoull(rows_text(&r->rows, 0, VERIFICATION_Now), NULL, 10);
+    *now = strtoull(rows_text(&r->rows, 0, VERIFICATION_Now), nullptr, 10);
     return run_ok(r);
 }
 
@@ -51,14 +51,15 @@ static bool results_update(struct recording *rec, uint32_t server_id,
             r->failure.number != ERROR_step_refused || tries == WRITE_TRIES) {
             break;
         }
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
     return run_ok(r);
 }
 
 bool results_come_automatically(struct run *r)
 {
-    return verification_is_automatic(run_mode(r), strtoul(run_setting(r, "verify_rate"), NULL, 10));
+    return verification_is_automatic(run_mode(r),
+                                     strtoul(run_setting(r, "verify_rate"), nullptr, 10));
 }
 
 /* ---- the names of tables ---- */
@@ -141,7 +142,7 @@ bool recording_begin(struct recording *rec, bool may_resume)
     random_hex(owner, 8);
     server_look_at_replication(r, rec->replica);
     rec->pass = (struct stored_pass){
-        .owner = strtoull(owner, NULL, 16) | 1,
+        .owner = strtoull(owner, nullptr, 16) | 1,
         .scope = rec->tables ? crc32_of(PLACE_FORMAT, rec->tables, strlen(rec->tables))
                              : PLACE_FORMAT};
     rec->pass.server_started_at = server_start_time(r, rec->replica);
@@ -274,7 +275,7 @@ void results_waive(struct run *r, const char *address, const char *tables)
 {
     struct recording rec = {.r = r};
     LOCAL_BUF(names, RUN_TEXT_MAX);
-    const struct known_server *k = run_read_cluster(r) ? known_server_at(r, address) : NULL;
+    const struct known_server *k = run_read_cluster(r) ? known_server_at(r, address) : nullptr;
     if (!k || !results_read(r, k->server_id, &rec.stored, &rec.now)) {
         return;
     }
@@ -284,7 +285,7 @@ void results_waive(struct run *r, const char *address, const char *tables)
         if (results_is_among(o, tables)) {
             rec.unsaved.all[rec.unsaved.n++] = *o;
             out_text(&names, names.len ? ", " : "", o->name, "");
-            json_str(&r->json, NULL, o->name);
+            json_str(&r->json, nullptr, o->name);
         }
     }
     json_close(&r->json, ']');

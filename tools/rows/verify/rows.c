@@ -45,7 +45,7 @@ static void rows_put_condition(struct table *t, const struct doubt *doubts, size
             buf_str(sql, " OR ");
             table_put_key_test(t, KEY_IS, d->key, sql);
         } else if (d->state == state) {
-            buf_printf(sql, ", %lu", strtoul(d->key, NULL, 10));
+            buf_printf(sql, ", %lu", strtoul(d->key, nullptr, 10));
         }
     }
     buf_str(sql, ")");
@@ -63,8 +63,8 @@ void rows_put_select_doubts(struct table *t, const char *more, const struct doub
 static const char *rows_version(const struct result *answer, const char *key)
 {
     for (size_t i = 0; i < answer->nrows; i++) {
-        const char *found = result_value(answer, i, 0, NULL),
-                   *version = result_value(answer, i, 1, NULL);
+        const char *found = result_value(answer, i, 0, nullptr),
+                   *version = result_value(answer, i, 1, nullptr);
         if (found && version && !strcmp(found, key)) {
             return version;
         }
@@ -182,7 +182,7 @@ static bool rows_run_aligned_round(struct comparison *c, struct doubts *doubts)
 {
     struct table *t = doubts->table;
     if (!t->is_innodb || !t->n_key) {
-        return rows_compare_aligned(c, t, doubts->all, doubts->n, NULL);
+        return rows_compare_aligned(c, t, doubts->all, doubts->n, nullptr);
     }
     for (struct doubt *d = doubts->all; d < doubts->all + doubts->n; d++) {
         if (d->state == DOUBT_OPEN && !rows_compare_aligned(c, t, d, 1, d->key)) {

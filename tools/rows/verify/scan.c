@@ -73,7 +73,7 @@ static void scan_drop(struct scan *s, struct kept_answer **slot)
         mem_free((*slot)->key);
         result_free(&(*slot)->result);
         mem_free(*slot);
-        *slot = NULL;
+        *slot = nullptr;
     }
 }
 
@@ -154,7 +154,7 @@ static uint64_t scan_merit(const struct scan_member *m)
 bool scan_has_begun(struct scan_member *m, double now)
 {
     struct scan *s = m->scan;
-    const struct scan_member *lead = NULL;
+    const struct scan_member *lead = nullptr;
     if (s->has_begun) {
         return true;
     }
@@ -287,8 +287,8 @@ void scan_release_source(struct scan_member *m)
     if (s->promised) {
         scan_drop(s, s->promised);
     }
-    s->holder = NULL;
-    s->promised = NULL;
+    s->holder = nullptr;
+    s->promised = nullptr;
 }
 
 void scan_add_work(struct scan_member *m, double seconds, double now)
@@ -396,7 +396,7 @@ void scan_give_answer(struct scan_member *m, const struct result *answer, double
     struct scan *s = m->scan;
     struct kept_answer **slot = s->promised;
     CHECK(s->holder == m && slot);
-    s->promised = NULL;
+    s->promised = nullptr;
     if (!scan_mark_taken(m, slot)) {
         return;
     }
@@ -431,9 +431,9 @@ static bool scan_is_in_same_table(const struct scan_member *m, const struct scan
  * key have to agree on that number. */
 const struct walk *scan_walk_ahead(const struct scan_member *m, struct walk *own)
 {
-    const struct walk *nearest = NULL;
+    const struct walk *nearest = nullptr;
     if (m->walk != own) {
-        return NULL;
+        return nullptr;
     }
     EACH_MEMBER(m->scan, other)
     {

@@ -24,17 +24,17 @@ uint64_t *sizes_before_each(struct comparison *c, const char *schema, const stru
     }
     /* The name of a partition follows that of its table after a '#'. */
     pair_share(
-        c, NULL, ON_SOURCE, NULL,
+        c, nullptr, ON_SOURCE, nullptr,
         "SELECT %s, SUM(clustered_index_size) * @@innodb_page_size FROM mysql.innodb_table_stats %s GROUP BY 1",
         schema ? "SUBSTRING_INDEX(table_name, '#', 1)" : "database_name", buf_cstr(&where));
     if (c->r->failure.number && c->source.conn) {
-        run_recover(c->r, attempt, NULL);
+        run_recover(c->r, attempt, nullptr);
     }
     for (size_t i = 0; names->n && i < c->answers[SOURCE].nrows; i++) {
         char **name = bsearch(pair_value(c, SOURCE, i, 0), names->all, names->n, sizeof *names->all,
                               sizes_order);
         if (name) {
-            before[name - names->all + 1] = strtoull(pair_value(c, SOURCE, i, 1), NULL, 10);
+            before[name - names->all + 1] = strtoull(pair_value(c, SOURCE, i, 1), nullptr, 10);
         }
     }
     for (size_t i = 1; i <= names->n; i++) {

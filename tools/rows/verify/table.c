@@ -110,7 +110,8 @@ static bool table_ask(struct comparison *c, const struct table *t, const char *s
     LOCAL_BUF(where, RUN_TEXT_MAX);
     sql_literal(&where, "TABLE_SCHEMA = ", t->database);
     sql_literal(&where, " AND TABLE_NAME = ", t->name);
-    return pair_share(c, NULL, ON_SOURCE, NULL, "%s WHERE %s %s", select, buf_cstr(&where), rest);
+    return pair_share(c, nullptr, ON_SOURCE, nullptr, "%s WHERE %s %s", select, buf_cstr(&where),
+                      rest);
 }
 
 /* Adds a row of STATISTICS to the key. False: this index cannot serve as a key.
@@ -189,10 +190,10 @@ bool table_describe(struct comparison *c, struct table *t)
     /* The catalog omits a table that is locked or damaged. Opening it gives an error instead. */
     enum { NO_DATABASE = 1049, NO_TABLE = 1146, NO_PARTITION = 1735, NOT_PARTITIONED = 1747 };
     struct attempt attempt = run_attempt(r);
-    if (!pair_share(c, NULL, ON_SOURCE, NULL, "SELECT 1 FROM %s LIMIT 0", t->label)) {
+    if (!pair_share(c, nullptr, ON_SOURCE, nullptr, "SELECT 1 FROM %s LIMIT 0", t->label)) {
         unsigned n = r->failure.number;
         if (n == NO_DATABASE || n == NO_TABLE || n == NO_PARTITION || n == NOT_PARTITIONED) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
         return false;
     }
@@ -202,11 +203,11 @@ bool table_describe(struct comparison *c, struct table *t)
     bool is_listed = rows->nrows,
          is_versioned = !strcmp(run_cell_in(r, rows, 0, "TABLE_TYPE"), "SYSTEM VERSIONED");
     t->is_innodb = !strcmp(run_cell_in(r, rows, 0, "ENGINE"), "InnoDB");
-    t->estimated_rows = strtoull(run_cell_in(r, rows, 0, "TABLE_ROWS"), NULL, 10);
+    t->estimated_rows = strtoull(run_cell_in(r, rows, 0, "TABLE_ROWS"), nullptr, 10);
     t->is_small = t->estimated_rows <= SMALL_ROWS &&
-                  strtoull(run_cell_in(r, rows, 0, "DATA_LENGTH"), NULL, 10) <= SMALL_BYTES;
+                  strtoull(run_cell_in(r, rows, 0, "DATA_LENGTH"), nullptr, 10) <= SMALL_BYTES;
     LOCAL_STR(select_columns) = lossless_select_columns(t->database, t->name);
-    pair_share(c, NULL, ON_SOURCE, NULL, "%s", select_columns);
+    pair_share(c, nullptr, ON_SOURCE, nullptr, "%s", select_columns);
     lossless_take_columns(r, rows, is_versioned, &t->exact);
     if (!is_listed || !t->exact.n) {
         return run_fail_numbered(r, ERROR_comparison_incomplete, NO_TABLE,
@@ -237,7 +238,7 @@ static void table_add_parents(struct comparison *c, struct lines *parents, const
     for (size_t i = 0; i < rows.nrows; i++) {
         LOCAL_TABLE(parent);
         table_init(&parent, run_cell_in(c->r, &rows, i, "db"), run_cell_in(c->r, &rows, i, "name"),
-                   NULL);
+                   nullptr);
         if (!lines_have(parents, parent.quoted)) {
             lines_add(parents, parent.quoted);
             lines_sort(parents);
@@ -328,7 +329,7 @@ bool table_logged_key(const struct table *t, const struct table_map *map, const 
             return false;
         }
         const struct cell *cell = image[at].state == CELL_ABSENT ? &before[at] : &image[at];
-        if (cell->state != CELL_VALUE || value_exact(&map->columns[at], cell, &exact, NULL)) {
+        if (cell->state != CELL_VALUE || value_exact(&map->columns[at], cell, &exact, nullptr)) {
             return false;
         }
         buf_str(key, i ? "," : "");

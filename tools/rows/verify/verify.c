@@ -181,7 +181,7 @@ static bool verify_may_record(struct run *r, struct server *s)
         (server_open(r, &known, k.address) && server_is_same(r, s, &known))) {
         return true;
     }
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     report_warn("%s has the server_id of %s, so its results are not recorded", s->name, k.address);
     return false;
 }
@@ -276,7 +276,7 @@ static void verify_continue(struct verifying *v)
     /* No list of tables covers an account or a routine, so any partial pass rechecks those. */
     if (run_ok(r) && pass->is_complete && rec->has_all_definitions) {
         v->is_quiet = pass->skips_rows = true;
-        pass->tables = NULL;
+        pass->tables = nullptr;
         pass->place[0] = is_in_last_part ? pass->place[0] : 0;
         pass_run(r, &v->replica, pass);
     }
@@ -291,7 +291,7 @@ static void verify_continue(struct verifying *v)
 static uint64_t verify_finished_changes(const struct run *r)
 {
     return run_changes(r)->n ? changes_newest(run_changes(r))->number -
-                                   (changes_unfinished(run_changes(r)) != NULL)
+                                   (changes_unfinished(run_changes(r)) != nullptr)
                              : 0;
 }
 
@@ -301,7 +301,7 @@ static bool verify_outlast_source(struct run *r, struct attempt attempt, uint64_
     struct failure failure = r->failure;
     struct waiting w = run_begin_wait(r, CHANGE_S);
     bool has_waited = false;
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     clock_nap(); /* the leader may notice the loss later than we do */
     while (run_check_interrupt(r) && run_read_changes(r) && run_read_status(r) &&
            (changes_unfinished(run_changes(r)) || run_source_phase(r) != SOURCE_STREAMING)) {
@@ -320,7 +320,7 @@ static bool verify_report(struct verifying *v, const char *address)
     json_open(&v->json, "not_compared", '[');
     for (size_t at = 0; !v->omissions.err && at < v->omissions.len;) {
         const char *what = (char *)v->omissions.data + at + 1, *why = what + strlen(what) + 1;
-        json_open(&v->json, NULL, '{');
+        json_open(&v->json, nullptr, '{');
         json_str(&v->json, "what", what);
         json_str(&v->json, "why", why);
         json_bool(&v->json, "gap", what[-1] == '1');
@@ -332,7 +332,7 @@ static bool verify_report(struct verifying *v, const char *address)
     json_u64(&v->json, "tables", v->n_tables);
     json_u64(&v->json, "rows", v->n_rows);
     json_u64(&v->json, "difference_count", v->n_mismatches);
-    json_str(&v->json, "error", run_ok(r) ? NULL : r->failure.text);
+    json_str(&v->json, "error", run_ok(r) ? nullptr : r->failure.text);
     run_say(r, "%s %s (tables: %" PRIu64 ", rows: %" PRIu64 ", differences: %" PRIu64 ").", address,
             v->n_mismatches ? "differs from the source"
             : has_gap       ? "was not fully compared"
@@ -387,7 +387,7 @@ static void verify_replica(struct run *r, void *arg)
         verify_choose_turn(v);
     }
     bool continues = verify_begin(v), is_resumed = v->rec.pass.place[0];
-    json_open(&v->json, NULL, '{');
+    json_open(&v->json, nullptr, '{');
     json_str(&v->json, "server", v->replica.name[0] ? v->replica.name : address);
     json_open(&v->json, "differences", '[');
     while (continues) {
@@ -453,7 +453,7 @@ static void verify_collect(struct run *r, struct verifying *v)
     }
     const char *element = buf_cstr(&v->document);
     if (v->side) {
-        json_raw(&r->json, NULL, element + strspn(element, "\n "));
+        json_raw(&r->json, nullptr, element + strspn(element, "\n "));
     }
     side_run_free(v->side);
     buf_free(&v->document);
@@ -466,7 +466,7 @@ static struct scan *verify_new_scan(struct run *r, const struct verify_options *
     struct scan_options options = {n, o->rate ? (unsigned)o->rate : PASS_DEFAULT_RATE, FREE_WORK_S,
                                    0};
     if (r->options.unattended) {
-        unsigned rate = (unsigned)strtoul(run_setting(r, "verify_rate"), NULL, 10);
+        unsigned rate = (unsigned)strtoul(run_setting(r, "verify_rate"), nullptr, 10);
         options = (struct scan_options){n, rate ? rate : 1, 0, TURN_S};
     }
     return scan_new(&options, clock_seconds());

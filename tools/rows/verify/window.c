@@ -19,7 +19,7 @@ enum {
 
 static struct log_place window_place(const char *file, const char *offset)
 {
-    struct log_place place = {.offset = strtoull(offset, NULL, 10)};
+    struct log_place place = {.offset = strtoull(offset, nullptr, 10)};
     snprintf(place.file, sizeof place.file, "%s", file);
     return place;
 }
@@ -56,7 +56,7 @@ bool window_await_log(struct run *r, struct log_place *end)
     while (run_sql(r, "SHOW BINLOG START AT END")) {
         struct log_place held = window_place(rows_text(&r->rows, 0, START_Log_name),
                                              rows_text(&r->rows, 0, START_Pos));
-        end->era = held.era = strtoull(rows_text(&r->rows, 0, START_Era), NULL, 10);
+        end->era = held.era = strtoull(rows_text(&r->rows, 0, START_Era), nullptr, 10);
         if (log_place_compare(&held, end) >= 0) {
             break;
         }
@@ -82,7 +82,7 @@ bool window_read(struct comparison *c, const struct log_place *begin, window_vis
         }
         log_decoder_close(decoder);
     }
-    bool is_read = !run_recover(r, attempt, NULL);
+    bool is_read = !run_recover(r, attempt, nullptr);
     return pair_check_source(c) && is_read;
 }
 
@@ -105,7 +105,7 @@ static bool window_may_cascade(const struct table *t, const struct log_item *ite
         return false;
     }
     LOCAL_TABLE(written);
-    table_init(&written, item->table->map.db, item->table->map.table, NULL);
+    table_init(&written, item->table->map.db, item->table->map.table, nullptr);
     bool is_parent = false;
     for (size_t i = 0; i < t->parents.n; i++) {
         is_parent = is_parent || !strcasecmp(t->parents.all[i], written.quoted);
@@ -132,7 +132,8 @@ bool window_each_row(struct table *t, struct log_item *item, window_visit_row *v
     if (!window_is_of_table(t, item)) { /* see lower_case_table_names */
         return strcasecmp(map->db, t->database) != 0 || strcasecmp(map->table, t->name) != 0;
     }
-    if (item->table->unreadable || (!map->is_described && schema_describe(&t->schema, map, NULL))) {
+    if (item->table->unreadable ||
+        (!map->is_described && schema_describe(&t->schema, map, nullptr))) {
         return false;
     }
     LOCAL_BUF(old_key, RUN_TEXT_MAX);
@@ -140,7 +141,7 @@ bool window_each_row(struct table *t, struct log_item *item, window_visit_row *v
     struct cell *before = mem_array(2 * map->n, sizeof *before), *after = before + map->n;
     bool has_old = item->rows.kind != ROWS_INSERT, has_new = item->rows.kind != ROWS_DELETE;
     int rv;
-    while ((rv = rows_next(&item->rows, map, before, after, NULL)) > 0 &&
+    while ((rv = rows_next(&item->rows, map, before, after, nullptr)) > 0 &&
            (!has_old || table_logged_key(t, map, before, before, &old_key)) &&
            (!has_new || table_logged_key(t, map, after, before, &new_key))) {
         if (has_old && (!has_new || strcmp(buf_cstr(&old_key), buf_cstr(&new_key)) != 0)) {

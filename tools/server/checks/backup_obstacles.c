@@ -28,7 +28,7 @@ static char *named_end(struct named *names)
     if (names->unnamed) {
         buf_printf(&names->text, " and %zu more", names->unnamed);
     }
-    char *text = names->n ? mem_str(buf_cstr(&names->text)) : NULL;
+    char *text = names->n ? mem_str(buf_cstr(&names->text)) : nullptr;
     buf_free(&names->text);
     return text;
 }

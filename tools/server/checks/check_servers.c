@@ -27,7 +27,7 @@ static void check_note_unreachable(struct run *r, struct attempt attempt, uint32
                                    struct check_report *report)
 {
     struct finding why = finding_of_text(FOUND_unreachable, r->failure.text);
-    run_recover(r, attempt, NULL);
+    run_recover(r, attempt, nullptr);
     struct policy policy = run_policy(r);
     bool is_source = known_server_find(r, server_id).status.state == STATE_SOURCE;
     check_report_load(r, server_id, report);
@@ -48,7 +48,7 @@ static void check_note_gtid_mode(struct run *r, struct server *s, struct check_r
     const char *mode = s->conn && s->dialect.has_gtid_sets
                            ? server_value(r, s, "SELECT @@GLOBAL.gtid_mode")
                            : "";
-    if (!run_recover(r, attempt, NULL) && mode[0] && strcmp(mode, "ON") != 0) {
+    if (!run_recover(r, attempt, nullptr) && mode[0] && strcmp(mode, "ON") != 0) {
         check_report_drop(report, CHECK_gtid_mode);
         check_report_add(report, CHECK_gtid_mode, finding_of(FOUND_wrong_value, mode, "ON"));
         check_report_drop(report, CHECK_reachable);
@@ -71,7 +71,7 @@ static void check_settle_harmless(struct run *r, struct server *s, struct check_
     LOCAL_SERVER(source);
     struct attempt attempt = run_attempt(r);
     LOCAL_GTIDS(own) = inspect_errant(r, s);
-    LOCAL_GTIDS(next) = NULL;
+    LOCAL_GTIDS(next) = nullptr;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (s->dialect.has_gtid_domains) { /* its replicas never ask for them */
         gtid_set_print(own, &text);
@@ -170,7 +170,7 @@ static void check_say_variables(struct run *r, const struct global_variables *ow
     json_open(&r->json, "variables", '[');
     for (size_t at = 0; variables_next_difference(own, source, &at, &d);) {
         run_say(r, "    %s is '%s', but '%s' on the source", d.name, d.value, d.source_value);
-        json_open(&r->json, NULL, '{');
+        json_open(&r->json, nullptr, '{');
         json_str(&r->json, "name", d.name);
         json_str(&r->json, "value", d.value);
         json_str(&r->json, "source_value", d.source_value);
@@ -189,7 +189,7 @@ static unsigned check_say(struct run *r, const struct known_server *k,
                                                     : "replica";
     struct policy policy = run_policy(r);
     unsigned n = 0, blocking = 0;
-    json_open(&r->json, NULL, '{');
+    json_open(&r->json, nullptr, '{');
     json_str(&r->json, "server", k->address);
     json_u64(&r->json, "server_id", k->server_id);
     json_open(&r->json, "conditions", '[');
@@ -213,7 +213,7 @@ static unsigned check_say(struct run *r, const struct known_server *k,
         n++;
         blocking += effect == CHECK_BLOCKS;
         run_say(r, "  %s (%s): %s", row->name, CHECK_EFFECT_NAMES[effect], sentence.text);
-        json_open(&r->json, NULL, '{');
+        json_open(&r->json, nullptr, '{');
         if (id == CHECK_variables && variables_are_known(own)) {
             check_say_variables(r, own, source);
         }
@@ -223,7 +223,7 @@ static unsigned check_say(struct run *r, const struct known_server *k,
         json_str(&r->json, "effect", CHECK_EFFECT_NAMES[effect]);
         json_open(&r->json, "codes", '[');
         for (size_t i = 0; i < found.n; i++) {
-            json_str(&r->json, NULL, found.all[i].code);
+            json_str(&r->json, nullptr, found.all[i].code);
         }
         json_close(&r->json, ']');
         json_str(&r->json, "text", sentence.text);
@@ -345,7 +345,7 @@ static unsigned check_say_stored(struct run *r, const struct known_server *k)
     struct check_report report;
     bool is_current = run_status_is_yes(r, STATUS_failover_account);
     return check_report_load(r, k->server_id, &report)
-               ? check_say(r, k, &report, is_current, NULL, NULL)
+               ? check_say(r, k, &report, is_current, nullptr, nullptr)
                : 0;
 }
 

@@ -42,7 +42,7 @@ void clear_marks(struct run *r, uint32_t server_id)
     clear_put_mark(&marks, k.refusal[0], "refused: ", k.refusal);
     run_sql(r, "SHOW SERVER CONDITIONS");
     for (size_t i = 0; i < r->rows.nrows; i++) {
-        if (strtoul(rows_text(&r->rows, i, CONDITION_Server_id), NULL, 10) == server_id) {
+        if (strtoul(rows_text(&r->rows, i, CONDITION_Server_id), nullptr, 10) == server_id) {
             clear_put_mark(&marks, true, "check ", rows_text(&r->rows, i, CONDITION_Name));
             sql_literal(&conditions, "", rows_text(&r->rows, i, CONDITION_Name));
             buf_u8(&conditions, 0);

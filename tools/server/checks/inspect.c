@@ -83,7 +83,7 @@ static void ask_within_timeout(struct question *q, void (*ask)(struct question *
     ask(q);
     if ((r->failure.number == MARIADB_SELECT_TIMED_OUT ||
          r->failure.number == MYSQL_SELECT_TIMED_OUT) &&
-        run_recover(r, attempt, NULL)) {
+        run_recover(r, attempt, nullptr)) {
         found(q, FOUND_out_of_time, units_duration_text(r->node->timeout).text);
     }
     struct cleanup cleanup = run_cleanup_begin(r);
@@ -222,8 +222,8 @@ static void ask_lag(struct question *q)
  * no harm if it is promoted: then every server gets them. */
 struct gtid_set *inspect_errant(struct run *r, const struct server *s)
 {
-    struct gtid_set *own = gtid_lacking(s->has, r->held, NULL);
-    uint64_t source_id = strtoul(run_status(r, STATUS_source_server_id), NULL, 10);
+    struct gtid_set *own = gtid_lacking(s->has, r->held, nullptr);
+    uint64_t source_id = strtoul(run_status(r, STATUS_source_server_id), nullptr, 10);
     LOCAL_GTIDS(of_source) = gtid_set_new(s->dialect.flavour);
     struct gtid gtid;
     if (s->dialect.has_gtid_sets && !gtid_set_is_empty(own) && run_sql(r, "SHOW REPLICA STATUS")) {
@@ -233,9 +233,9 @@ struct gtid_set *inspect_errant(struct run *r, const struct server *s)
                      ? s->source_uuid
                      : run_either(r, &r->rows, "Source_UUID", "Master_UUID"),
                  GTID_GNO_MAX);
-        (void)gtid_set_parse(of_source, all, strlen(all), NULL);
+        (void)gtid_set_parse(of_source, all, strlen(all), nullptr);
     }
-    for (size_t at = 0; s->dialect.has_gtid_domains && gtid_set_next(own, &at, &gtid, NULL);) {
+    for (size_t at = 0; s->dialect.has_gtid_domains && gtid_set_next(own, &at, &gtid, nullptr);) {
         if (gtid.server == source_id) {
             (void)gtid_set_add(of_source, &gtid);
         }
@@ -284,7 +284,7 @@ static void ask_errant(struct question *q)
     }
     /* On MariaDB only an operator can tell the load of a dump from a later local write. */
     bool spreads = own_would_spread(s, own);
-    (void)gtid_set_parse(accepted, q->known.accepted, strlen(q->known.accepted), NULL);
+    (void)gtid_set_parse(accepted, q->known.accepted, strlen(q->known.accepted), nullptr);
     if (gtid_set_is_empty(own) || (!spreads && gtid_set_subset(own, accepted))) {
         return;
     }
@@ -299,7 +299,7 @@ static void ask_errant(struct question *q)
                                 ? ERRANT_CHANGES_DATA
                                 : errant_classify(r, s, own, accepted, &why);
     if (kind == ERRANT_HARMLESS) {
-        LOCAL_GTIDS(next) = s->dialect.has_gtid_sets ? errant_next_to_fill(r, s, own) : NULL;
+        LOCAL_GTIDS(next) = s->dialect.has_gtid_sets ? errant_next_to_fill(r, s, own) : nullptr;
         code = next || !s->dialect.has_gtid_sets ? FOUND_harmless_errant : FOUND_unusual_errant;
         check_report_add(&q->in->found, CHECK_harmless_errant,
                          finding_of(code, buf_cstr(&named), ""));
@@ -560,7 +560,7 @@ static bool account_will_be_created(struct question *q)
     struct credential c;
     LOCAL_STR(user) = credential_configured_user(r);
     return !r->options.unattended && own_account_meant_by(user) == OWN_REPLICATION &&
-           credential_try(r, q->s->name, &c, OWN_ACCOUNTS, NULL) &&
+           credential_try(r, q->s->name, &c, OWN_ACCOUNTS, nullptr) &&
            (q->in->promotes ? !c.users[OWN_REPLICATION][0] && !c.shares
                             : !c.may_be_source || !c.users[OWN_REPLICATION][0]);
 }
@@ -592,9 +592,9 @@ static void ask_cluster_account(struct question *q)
         found(q, FOUND_may_not_replicate, buf_cstr(&sql));
     }
     struct attempt attempt = run_attempt(r);
-    if (run_ok(r) && !replica_find_node(r, q->s, NULL, &node)) {
+    if (run_ok(r) && !replica_find_node(r, q->s, nullptr, &node)) {
         found(q, FOUND_no_node_address, r->failure.text);
-        run_recover(r, attempt, NULL);
+        run_recover(r, attempt, nullptr);
     }
 }
 
@@ -694,7 +694,7 @@ static void find_backup_obstacles(struct question *q)
     if (outside) {
         found(q, FOUND_outside_data_directory, outside);
     }
-    LOCAL_STR(encrypted) = method == BACKUP_CLONE ? obstacles_find_encrypted(r, s) : NULL;
+    LOCAL_STR(encrypted) = method == BACKUP_CLONE ? obstacles_find_encrypted(r, s) : nullptr;
     if (encrypted) {
         found(q, FOUND_encrypted, encrypted);
     }
@@ -788,7 +788,7 @@ static void ask_max_connect_errors(struct question *q)
     }
     bool has_cache = !value_is_yes(run_cell(r, 0, "Skips")) &&
                      strcmp(run_cell(r, 0, "Size"), "0") != 0;
-    if (has_cache && strtoull(run_cell(r, 0, "Errors"), NULL, 10) < ENOUGH) {
+    if (has_cache && strtoull(run_cell(r, 0, "Errors"), nullptr, 10) < ENOUGH) {
         found(q, value_is_yes(run_cell(r, 0, "Shows")) ? FOUND_may_block : FOUND_may_block_unseen,
               run_cell(r, 0, "Errors"));
     }
@@ -1068,7 +1068,7 @@ static void ask_offline(struct question *q)
     const char *obstacle = q->known.demotion_pending && !q->in->urgent &&
                                    read_only_is_offline(q->r, q->s)
                                ? demotion_obstacle(q->r, q->s)
-                               : NULL;
+                               : nullptr;
     if (obstacle) {
         found(q, FOUND_offline, obstacle);
     }
@@ -1135,7 +1135,7 @@ static void ask_events(struct question *q)
         value_is_yes(run_cell(q->r, 0, "Stopped"))) {
         found(q, FOUND_scheduler_off, "");
     }
-    if (strtoul(run_cell(q->r, 0, "Events"), NULL, 10) > SCHEDULED_EVENTS_MAX) {
+    if (strtoul(run_cell(q->r, 0, "Events"), nullptr, 10) > SCHEDULED_EVENTS_MAX) {
         LOCAL_STR(capacity) = mem_printf("%u", SCHEDULED_EVENTS_MAX);
         found_two(q, FOUND_too_many_events, run_cell(q->r, 0, "Events"), capacity);
     }
@@ -1163,7 +1163,7 @@ bool inspect_settings(struct run *r, struct server *s, struct inspection *in)
         struct attempt attempt = run_attempt(r);
         bool refused = !server_ask(r, s, "%s", sql) && s->conn && r->failure.number;
         if (refused) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
         setting_checks_answer(&checks, run_ok(r) && !refused ? 0 : E_PEER, &r->rows);
     }
@@ -1252,7 +1252,7 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
         ASK[q.check](&q);
         if (!run_ok(r) && r->failure.number && s->conn &&
             policy_effect(&in->policy, q.check) != CHECK_BLOCKS) {
-            run_recover(r, attempt, NULL);
+            run_recover(r, attempt, nullptr);
         }
     }
     return run_ok(r) && (in->as == OF_OTHER || in->rows_only || inspect_settings(r, s, in));
@@ -1283,7 +1283,7 @@ bool inspect_check_copyable(struct run *r, struct server *s, enum copy_purpose p
     inspect_server(r, s, &in);
     struct attempt attempt = run_attempt(r);
     missing_rows_store(r, in.suspect);
-    run_recover(r, attempt, NULL); /* the role `backup` may not mark a server */
+    run_recover(r, attempt, nullptr); /* the role `backup` may not mark a server */
     for (enum check_id i = 0; i < CHECK_COUNT; i++) {
         if (checks.has[i] && in.found.failed.has[i]) {
             struct causes causes = {{CHECK_ROWS[i].name}, 1};

@@ -68,7 +68,7 @@ static bool seems_promoted(struct run *r, const struct known_server *k)
                  ((s.semi_sync_on && !k->status.replaced_by) ||
                   (k->candidate && !s.channels && !s.read_only));
     run_recover(r, attempt,
-                NULL); /* a server that is out of reach gets no mark either, which is reported */
+                nullptr); /* a server that is out of reach gets no mark either, which is reported */
     return seems;
 }
 

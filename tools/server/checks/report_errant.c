@@ -58,7 +58,7 @@ static void examine_list_event(struct listing *l, const char *file, const char *
 {
     struct json *j = &l->r->json;
     LOCAL_BUF(line, RUN_TEXT_MAX);
-    json_open(j, NULL, '{');
+    json_open(j, nullptr, '{');
     json_str(j, "file", file);
     json_number(j, "position", pos);
     json_str(j, "type", type);
@@ -109,7 +109,7 @@ static bool examine_read_gtid(struct run *r, const struct server *s, const struc
     }
     at += strlen(before);
     snprintf(text, sizeof text, "%.*s", (int)strcspn(at, "' "), at);
-    return gtid_parse(gtid, s->dialect.flavour, text, NULL) == 0;
+    return gtid_parse(gtid, s->dialect.flavour, text, nullptr) == 0;
 }
 
 /* Lists the events in one file that belong to errant transactions. */
@@ -146,7 +146,7 @@ static void examine_list_last_files(struct listing *l)
     }
     for (size_t i = logs.nrows > FILES_LISTED ? logs.nrows - FILES_LISTED : 0; i < logs.nrows;
          i++) {
-        const char *file = result_value(&logs, i, 0, NULL);
+        const char *file = result_value(&logs, i, 0, nullptr);
         examine_list_file(l, file ? file : "");
     }
 }
@@ -186,7 +186,7 @@ static bool examine_has_source_uuid(struct run *r, const struct difference *d)
     LOCAL_GTIDS(related) = gtid_set_copy(d->errant);
     run_sql(r, "SHOW REPLICA STATUS");
     LOCAL_STR(one) = mem_printf("%s:1", run_either(r, &r->rows, "Source_UUID", "Master_UUID"));
-    return gtid_set_parse(of_source, one, strlen(one), NULL) ||
+    return gtid_set_parse(of_source, one, strlen(one), nullptr) ||
            gtid_set_keep_related(related, of_source) || !gtid_set_is_empty(related);
 }
 
@@ -203,7 +203,7 @@ static bool examine_is_refused(struct run *r, const struct difference *d)
         LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->has, r->held);
         return cut || examine_has_source_uuid(r, d);
     }
-    while (gtid_set_next(d->errant, &at, &pair, NULL)) {
+    while (gtid_set_next(d->errant, &at, &pair, nullptr)) {
         /* A replica does not ask for a domain in which only it has written. */
         if (s->channels && s->applied && !gtid_set_newest(s->applied, pair.domain, &applied) &&
             !gtid_set_newest(r->held, pair.domain, &applied)) {
@@ -239,7 +239,7 @@ static bool examine_has_tail(const struct run *r, const struct difference *d)
     if (d->server->dialect.has_gtid_sets) {
         return gtid_set_keep_related(related, r->held) || !gtid_set_is_empty(related);
     }
-    for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, NULL);) {
+    for (size_t at = 0; gtid_set_next(d->errant, &at, &pair, nullptr);) {
         if (changes_that_replaced(run_changes(r), pair.server)) {
             return true;
         }
@@ -300,7 +300,7 @@ static void examine_say_verdict(struct run *r, const struct difference *d)
 {
     struct server *s = d->server;
     bool needs_rejoin = true;
-    bool harmless = errant_classify(r, s, d->errant, NULL, NULL) == ERRANT_HARMLESS,
+    bool harmless = errant_classify(r, s, d->errant, nullptr, nullptr) == ERRANT_HARMLESS,
          refused = d->n_errant && examine_is_refused(r, d);
     bool may_rejoin = !refused && (harmless || !examine_has_tail(r, d));
     run_say(r, "%s", "");

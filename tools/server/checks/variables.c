@@ -125,10 +125,10 @@ bool variables_next_difference(const struct global_variables *own,
                                struct variable_difference *d)
 {
     while (*at < own->all.nrows) {
-        d->name = result_value(&own->all, *at, 0, NULL);
-        d->value = result_value(&own->all, (*at)++, 1, NULL);
+        d->name = result_value(&own->all, *at, 0, nullptr);
+        d->value = result_value(&own->all, (*at)++, 1, nullptr);
         d->value = d->value ? d->value : "";
-        d->source_value = d->name ? rows_find(&source->all, "", d->name) : NULL;
+        d->source_value = d->name ? rows_find(&source->all, "", d->name) : nullptr;
         if (d->source_value && strcmp(d->value, d->source_value) != 0 &&
             variable_must_be_equal(d->name, own, source)) {
             return true;

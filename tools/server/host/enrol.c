@@ -36,7 +36,7 @@ static bool enrol_send(struct run *r, struct enrolment *e, const struct token_re
 {
     struct errmsg em;
     int rv = run_ok(r) ? token_try_redeem(&e->member, &e->token, request, r->node->timeout,
-                                          &e->cluster, NULL, &em)
+                                          &e->cluster, nullptr, &em)
                        : OUTCOME_OK;
     return rv ? run_fail(r, token_error_name(rv), "%s", em.text) : run_ok(r);
 }
@@ -49,7 +49,7 @@ static bool enrol_read_password(const struct enrolment *e, const char *ending,
     LOCAL_STR(before) = mem_printf("\nuser = %s\npassword = ", e->user);
     LOCAL_SECRET(text, RUN_TEXT_MAX);
     AS_OWNER(e->owner);
-    char *at = input_read_path(path, &text) ? NULL : strstr(buf_cstr(&text), before);
+    char *at = input_read_path(path, &text) ? nullptr : strstr(buf_cstr(&text), before);
     if (at) {
         at += strlen(before);
         at[strcspn(at, "\n")] = 0;
@@ -62,7 +62,7 @@ bool enrol_ask(struct run *r, struct enrolment *e)
     uint8_t password[TOKEN_CLAIM_BYTES];
     const char *kind = TOKEN_KIND_NAMES[e->holder.kind];
     snprintf(e->user, sizeof e->user, "%s", token_request_user(&e->holder).name);
-    if (env_addr_parse(e->token.member, PORT_MEMBERS, &e->member, NULL) || e->member.is_path) {
+    if (env_addr_parse(e->token.member, PORT_MEMBERS, &e->member, nullptr) || e->member.is_path) {
         return run_fail_usage(
             r,
             "this token is not for a %s: it is missing @HOST:PORT. On a node run: holdfast token create --for %s",

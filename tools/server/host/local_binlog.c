@@ -35,7 +35,7 @@ static void walk_unmap(struct binlog_walk *w)
     if (w->bytes) {
         munmap(w->bytes, w->n);
     }
-    w->bytes = NULL;
+    w->bytes = nullptr;
     w->n = 0;
 }
 
@@ -54,10 +54,10 @@ static void walk_end(struct binlog_walk *w)
 static char *walk_guess_index(const struct local_server *s)
 {
     LOCAL_STR(pattern) = mem_printf("%s/*bin*.index", s->dir);
-    const char *best = NULL;
+    const char *best = nullptr;
     time_t newest = 0;
     glob_t found = {};
-    (void)glob(pattern, 0, NULL, &found);
+    (void)glob(pattern, 0, nullptr, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         struct stat st;
         const char *path = found.gl_pathv[i];
@@ -117,7 +117,7 @@ static bool walk_to_older_file(struct binlog_walk *w)
         return true;
     }
     void *bytes = fstat(fd, &st) ? MAP_FAILED
-                                 : mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_SHARED, fd, 0);
+                                 : mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_SHARED, fd, 0);
     if (bytes != MAP_FAILED) {
         w->bytes = bytes;
         w->n = (size_t)st.st_size;
@@ -132,14 +132,14 @@ static bool walk_read_head(const struct binlog_walk *w, struct event_header *h)
     struct cur c = cur_of(w->bytes, w->n);
     const uint8_t *magic = cur_bytes(&c, EVENT_MAGIC_SIZE);
     return cur_ok(&c) && !memcmp(magic, EVENT_MAGIC, EVENT_MAGIC_SIZE) &&
-           !event_peek(c.p, cur_left(&c), h, NULL);
+           !event_peek(c.p, cur_left(&c), h, nullptr);
 }
 
 char *local_binlog_file_after(const struct local_server *s, const char *path)
 {
     LOCAL_WALK(w, s);
-    LOCAL_STR(newest) = NULL;
-    LOCAL_STR(next) = NULL;
+    LOCAL_STR(newest) = nullptr;
+    LOCAL_STR(next) = nullptr;
     while ((path[0] || !newest) && walk_to_older_name(&w)) {
         if (!strcmp(w.path, path)) {
             return mem_str(next);
@@ -177,7 +177,7 @@ bool local_binlog_ends_with_own(const struct local_server *s)
         struct event_header head, h;
         struct cur c = cur_of(w.bytes, w.n);
         bool has_transaction = false, own = false;
-        int rv = tail_read_head(w.bytes, w.n, &head, NULL);
+        int rv = tail_read_head(w.bytes, w.n, &head, nullptr);
         if (rv == E_MALFORMED) { /* the server has crashed while it began this file */
             continue;
         }
@@ -186,7 +186,7 @@ bool local_binlog_ends_with_own(const struct local_server *s)
             return false;
         }
         cur_skip(&c, EVENT_MAGIC_SIZE);
-        while (!event_peek(c.p, cur_left(&c), &h, NULL) && cur_bytes(&c, h.size)) {
+        while (!event_peek(c.p, cur_left(&c), &h, nullptr) && cur_bytes(&c, h.size)) {
             if (event_is_gtid(h.type)) {
                 has_transaction = true;
                 own = h.server_id == s->server_id;

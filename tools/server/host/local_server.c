@@ -124,7 +124,7 @@ static bool local_flag_set(struct run *r, const struct local_server *s, const ch
 bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict)
 {
     return s->dialect.has_gtid_domains
-               ? local_flag_set(r, s, GATE_STRICT_FILE, is_strict ? "gtid_strict_mode" : NULL)
+               ? local_flag_set(r, s, GATE_STRICT_FILE, is_strict ? "gtid_strict_mode" : nullptr)
                : run_ok(r);
 }
 
@@ -132,13 +132,13 @@ bool local_strict_set(struct run *r, const struct local_server *s, bool is_stric
 bool local_armed_read(const struct local_server *s)
 {
     LOCAL_BUF(text, TEXT_MAX);
-    return strtoul(local_read(s, GATE_ARMED_FILE, &text), NULL, 10) == s->server_id;
+    return strtoul(local_read(s, GATE_ARMED_FILE, &text), nullptr, 10) == s->server_id;
 }
 
 bool local_armed_set(struct run *r, const struct local_server *s, bool is_armed)
 {
     LOCAL_STR(line) = mem_printf("%" PRIu32, s->server_id);
-    return local_flag_set(r, s, GATE_ARMED_FILE, is_armed ? line : NULL);
+    return local_flag_set(r, s, GATE_ARMED_FILE, is_armed ? line : nullptr);
 }
 
 #define CRASHED " AFTER CRASH"
@@ -223,7 +223,7 @@ static const char *local_command_option(const struct local_server *s, const char
             return *word + strlen(option);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool local_read_config(struct run *r, struct local_server *s)
@@ -317,10 +317,10 @@ bool local_server_read(struct run *r, struct local_server *s, bool after_gate)
     if (s->options.credentials && !realpath(s->options.credentials, s->credentials)) {
         s->credentials[0] = 0;
     }
-    s->server_id = (uint32_t)strtoul(s->config.server_id, NULL, 10);
+    s->server_id = (uint32_t)strtoul(s->config.server_id, nullptr, 10);
     if (!s->server_id) { /* during a recovery, the binlog may have a temporary one */
         LOCAL_BUF(mark, TEXT_MAX);
-        s->server_id = (uint32_t)strtoul(local_read(s, GATE_UNSYNCED_FILE, &mark), NULL, 10);
+        s->server_id = (uint32_t)strtoul(local_read(s, GATE_UNSYNCED_FILE, &mark), nullptr, 10);
     }
     s->server_id = s->server_id ? s->server_id : local_binlog_server_id(s);
     return s->server_id ||
@@ -405,7 +405,7 @@ bool local_process_has_ended(const struct local_process *p, int wait_ms)
 
 bool local_process_kill(struct run *r, const struct local_process *p)
 {
-    return !syscall(SYS_pidfd_send_signal, p->fd, SIGKILL, NULL, 0) || errno == ESRCH ||
+    return !syscall(SYS_pidfd_send_signal, p->fd, SIGKILL, nullptr, 0) || errno == ESRCH ||
            run_fail(r, ERROR_system_error, "cannot kill the server's process %d: %s", (int)p->pid,
                     strerror(errno));
 }
@@ -437,7 +437,7 @@ bool local_server_is_listening(const struct local_server *s)
 {
     LOCAL_STR(path) = local_socket(s);
     struct env_addr socket;
-    return !env_addr_parse(path, 0, &socket, NULL) && conn_is_listening(&socket);
+    return !env_addr_parse(path, 0, &socket, nullptr) && conn_is_listening(&socket);
 }
 
 /* A server closes its socket when its shutdown begins. The file alone would prove nothing, because

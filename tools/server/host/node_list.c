@@ -52,7 +52,7 @@ size_t node_list_addresses(const char *list, struct env_addr addrs[NODE_ADDRS_MA
         at += strspn(at, " ");
         LOCAL_STR(address) = mem_printf("%.*s", (int)strcspn(at, "\n"), at);
         /* A local socket would be used without TLS. */
-        if (!env_addr_parse(address, PORT_CLIENTS, &addr, NULL) && !addr.is_path) {
+        if (!env_addr_parse(address, PORT_CLIENTS, &addr, nullptr) && !addr.is_path) {
             addrs[n++] = addr;
         }
     }

@@ -28,7 +28,7 @@ enum { DIGITS = 4 }; /* of a character in `codes`, which is a schema's name as h
 static bool schema_encode_first(const char *codes, char text[DIGITS + 2])
 {
     snprintf(text, DIGITS + 2, "@%.*s", DIGITS, codes);
-    long c = strtol(text + 1, NULL, 16);
+    long c = strtol(text + 1, nullptr, 16);
     if (c > 0 && c < 0x80 && strchr(PLAIN, (int)c)) {
         snprintf(text, DIGITS + 2, "%c", (char)c);
     }
@@ -129,7 +129,7 @@ bool schema_directories_repair(struct run *r, const char *data_dir, struct serve
                         "Holdfast's account on %s cannot see all schemas", session->name);
     }
     bool has_removed = false;
-    DIR *dir = run_ok(r) ? opendir(data_dir) : NULL;
+    DIR *dir = run_ok(r) ? opendir(data_dir) : nullptr;
     if (!dir) {
         return run_fail(r, ERROR_file_error, "cannot read %s: %s", data_dir, strerror(errno));
     }

@@ -20,11 +20,11 @@
 enum { INDEX_MAX = 64 << 20 }; /* bytes */
 
 static const char *const STAYING[] = {
-    ".*", SWAP_PARENT, "lost+found", "*.pem", "mysqld-auto.cnf", GATE_NAME "*", NULL};
+    ".*", SWAP_PARENT, "lost+found", "*.pem", "mysqld-auto.cnf", GATE_NAME "*", nullptr};
 /* These files belong to the old data, even if the new data has none of that name. */
 static const char *const DATA_FILES[] = {
     "ibdata*",   "ib_*",          "ibtmp*", "#*",     "undo*",   "*.ibd",    "*.ibu",
-    "aria_log*", "ddl_recovery*", "tc.log", "*.info", "*relay*", "auto.cnf", NULL};
+    "aria_log*", "ddl_recovery*", "tc.log", "*.info", "*relay*", "auto.cnf", nullptr};
 
 static bool swap_matches(const char *const *patterns, const char *name)
 {
@@ -63,7 +63,7 @@ static bool swap_each(struct run *r, const struct local_server *s, const char *d
 {
     LOCAL_STR(path) = server_config_path(s->dir, dir, "");
     struct dirent **entries;
-    int n = scandir(path, &entries, NULL, alphasort);
+    int n = scandir(path, &entries, nullptr, alphasort);
     if (n < 0) {
         return run_fail(r, ERROR_file_error, "cannot read %s: %s", path, strerror(errno));
     }
@@ -94,8 +94,8 @@ static bool swap_folder_has(const struct local_server *s, const char *folder,
  * again. */
 static bool swap_is_data(const struct local_server *s, const char *name)
 {
-    static const char *const database_files[] = {"db.opt", "*.frm", "*.ib[du]", "*.sdi", NULL};
-    static const char *const any[] = {"[!.]*", NULL};
+    static const char *const database_files[] = {"db.opt", "*.frm", "*.ib[du]", "*.sdi", nullptr};
+    static const char *const any[] = {"[!.]*", nullptr};
     LOCAL_STR(path) = server_config_path(s->dir, name, "");
     LOCAL_STR(replacement) = mem_printf(READY "/%s", name);
     LOCAL_STR(tmpdir) = server_config_path(s->dir, s->config.tmpdir, "");
@@ -185,7 +185,7 @@ static void swap_move_log_file(struct run *r, const struct local_server *s, cons
     LOCAL_STR(aside) = mem_printf(ASIDE "/%s", name);
     LOCAL_STR(beside) = mem_printf("%.*s%s-%s", (int)(name - path), path, old, name);
     struct attempt attempt = run_attempt(r);
-    if (swap_has(s, path) && !swap_rename(r, s, path, aside) && run_recover(r, attempt, NULL)) {
+    if (swap_has(s, path) && !swap_rename(r, s, path, aside) && run_recover(r, attempt, nullptr)) {
         swap_rename(r, s, path, beside);
     }
 }
@@ -230,7 +230,7 @@ bool swap_resume(struct run *r, const struct local_server *s)
     LOCAL_STR(moving) = server_config_path(s->dir, MOVING, "");
     LOCAL_STR(system) = server_config_path(aside, SWAP_PARENT, "");
     char old[64];
-    time_t now = time(NULL);
+    time_t now = time(nullptr);
     struct tm tm;
     strftime(old, sizeof old, SWAP_DIR "/old-%Y%m%dT%H%M%SZ", gmtime_r(&now, &tm));
     if (!run_ok(r) || !swap_is_interrupted(s)) {

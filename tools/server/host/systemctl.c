@@ -16,7 +16,7 @@ bool systemctl_run(struct run *r, const char *verb, const char *unit)
 {
     LOCAL_STR(verb_word) = mem_str(verb);
     LOCAL_STR(unit_word) = mem_str(unit);
-    char program[] = "systemctl", *argv[] = {program, verb_word, unit_word, NULL};
+    char program[] = "systemctl", *argv[] = {program, verb_word, unit_word, nullptr};
     pid_t pid;
     int status;
     if (!run_ok(r) || !systemd_is_running()) {
@@ -24,7 +24,7 @@ bool systemctl_run(struct run *r, const char *verb, const char *unit)
     }
     run_say(r, "  systemctl %s%s%s", verb, unit ? " " : "", unit ? unit : "");
     return r->options.dry_run ||
-           (!posix_spawnp(&pid, program, NULL, NULL, argv, environ) &&
+           (!posix_spawnp(&pid, program, nullptr, nullptr, argv, environ) &&
             waitpid(pid, &status, 0) == pid && !status) ||
            run_fail(r, ERROR_program_failed, "systemctl %s has failed", verb);
 }

@@ -39,14 +39,14 @@ struct unsynced unsynced_read(const struct local_server *s)
     }
     LOCAL_STR(lines) = mem_str(buf_cstr(&text));
     char *rest = lines;
-    unsigned long server_id = strtoul(unsynced_next_line(&rest), NULL, 10);
+    unsigned long server_id = strtoul(unsynced_next_line(&rest), nullptr, 10);
     if (server_id && server_id != s->server_id) { /* it came with a copy of another server */
         return mark;
     }
     int stage = state_name_find(STAGE_NAMES, sizeof STAGE_NAMES / sizeof *STAGE_NAMES,
                                 unsynced_next_line(&rest));
     mark.stage = (enum unsynced_stage)stage;
-    mark.pid = (pid_t)strtol(unsynced_next_line(&rest), NULL, 10);
+    mark.pid = (pid_t)strtol(unsynced_next_line(&rest), nullptr, 10);
     mark.is_recoverable = value_is_yes(unsynced_next_line(&rest));
     snprintf(mark.cache, sizeof mark.cache, "%s", unsynced_next_line(&rest));
     snprintf(mark.binlog, sizeof mark.binlog, "%s", unsynced_next_line(&rest));

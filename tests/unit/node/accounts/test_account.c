@@ -102,16 +102,16 @@ static void the_narrowest_host_wins(void)
         snprintf(users[N].host, sizeof users[N].host, "10.1.2.3");
         for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
             const struct user_account *a = account_of_client(users, N + 1, "a", cases[i][0]);
-            UNIT_REQUIRE(a != NULL);
+            UNIT_REQUIRE(a != nullptr);
             UNIT_STR(a->host, cases[i][1]);
         }
-        UNIT_TRUE(account_of_client(users, N + 1, "b", "10.1.2.4") == NULL);
-        UNIT_TRUE(account_of_client(users, N + 1, "A", "10.1.2.3") == NULL);
+        UNIT_TRUE(account_of_client(users, N + 1, "b", "10.1.2.4") == nullptr);
+        UNIT_TRUE(account_of_client(users, N + 1, "A", "10.1.2.3") == nullptr);
     }
     struct user_account patterns[2] = {{.name = "a", .host = "10.%"},
                                        {.name = "a", .host = "10.1.%"}};
     UNIT_TRUE(account_of_client(patterns, 2, "a", "10.1.2.3") == &patterns[1]);
-    UNIT_TRUE(account_of_client(patterns, 0, "a", "10.1.2.3") == NULL);
+    UNIT_TRUE(account_of_client(patterns, 0, "a", "10.1.2.3") == nullptr);
 }
 
 /* ---- failed logins ---- */
@@ -263,8 +263,8 @@ static void changes_are_felt_at_once(void)
     client_login(&gone, "local", "secret");
     (void)client_ready(&gone);
     UNIT_UINT(client_query(&gone, "SELECT CURRENT_USER()"), 0);
-    UNIT_STR(result_value(&gone.result, 0, 0, NULL), "local@localhost");
-    client_login(&root, "root", NULL);
+    UNIT_STR(result_value(&gone.result, 0, 0, nullptr), "local@localhost");
+    client_login(&root, "root", nullptr);
     (void)client_ready(&root);
     UNIT_UINT(client_query(&eye, "FLUSH BINARY LOGS"), 0);
 
@@ -313,7 +313,7 @@ static void the_processlist_shows_connections(void)
     }
     UNIT_UINT(repl, 2);
     UNIT_UINT(sleeping, 2);
-    UNIT_UINT(strtoul(result_get(&eye.result, 2, "Id"), NULL, 10), own);
+    UNIT_UINT(strtoul(result_get(&eye.result, 2, "Id"), nullptr, 10), own);
     UNIT_UINT(client_query(&a, "SHOW FULL PROCESSLIST"), 0);
     UNIT_UINT(a.result.nrows, 2);
     client_close(&b);
@@ -338,10 +338,10 @@ static void warnings_are_shown_until_the_next_statement(void)
         UNIT_UINT(client_query(&c, "SHOW WARNINGS"), 0);
         UNIT_UINT(c.result.nrows, 1);
         UNIT_STR(result_get(&c.result, 0, "Level"), "Warning");
-        UNIT_TRUE(strstr(result_get(&c.result, 0, "Message"), "nothing was rotated") != NULL);
+        UNIT_TRUE(strstr(result_get(&c.result, 0, "Message"), "nothing was rotated") != nullptr);
     }
     UNIT_UINT(client_query(&c, "SHOW COUNT(*) WARNINGS"), 0);
-    UNIT_STR(result_value(&c.result, 0, 0, NULL), "1");
+    UNIT_STR(result_value(&c.result, 0, 0, nullptr), "1");
     UNIT_UINT(client_query(&c, "SHOW ERRORS"), 0);
     UNIT_UINT(c.result.nrows, 0);
     UNIT_UINT(client_query(&c, "FROBNICATE"), ER_PARSE);

@@ -59,7 +59,7 @@ static void put_reply(const struct reply *r, struct buf *line)
         }
         for (size_t row = 0; row < table_rows(r->table); row++) {
             for (size_t c = 0; c < table_columns(r->table); c++) {
-                const char *cell = table_cell(r->table, row, c, NULL);
+                const char *cell = table_cell(r->table, row, c, nullptr);
                 buf_printf(line, "%s%s", c ? "," : "|", cell ? cell : "~");
             }
         }
@@ -76,7 +76,7 @@ static void compare_answer(struct node_run *run, size_t step, const struct reply
     const char *got = buf_cstr(&line);
     bool other = want[0] == '!'; /* the answer must not begin with the text */
     if (!UNIT_TRUE(other    ? strncmp(got, want + 1, strlen(want + 1)) != 0
-                   : inside ? strstr(got, want + 1) != NULL
+                   : inside ? strstr(got, want + 1) != nullptr
                             : strncmp(got, want, strlen(want)) == 0)) {
         printf("# %s\n# gave %s\n# want %s\n", run->script->steps[step][0], got, want);
     }
@@ -92,7 +92,7 @@ static void request_done(struct sql_request *request)
 {
     struct sent_statement *sent = CONTAINER_OF(request, struct sent_statement, request);
     struct node_run *run = sent->run;
-    UNIT_TRUE(request->statement == NULL);
+    UNIT_TRUE(request->statement == nullptr);
     /* the loop has sent only data; make the reply from it, as a worker does */
     if (request->reply.again) {
         struct reply told = request->reply;
@@ -190,7 +190,7 @@ static void put_file(struct node_run *run)
     }
     snprintf(file.origin.version, sizeof file.origin.version, "x");
     file.before = gtid_set_new(run->script->flavour);
-    UNIT_INT(gtid_set_parse(file.before, before, strlen(before), NULL), 0);
+    UNIT_INT(gtid_set_parse(file.before, before, strlen(before), nullptr), 0);
     buf_init(&entry, ENTRY_MAX);
     entry_put_file(&entry, &file);
     gtid_set_free(file.before);
@@ -226,7 +226,7 @@ static void on_applied(void *owner, const struct state_effect *effect)
 static void one_more_applied(struct env_timer *timer)
 {
     struct node_run *run = CONTAINER_OF(timer, struct node_run, busy);
-    on_applied(run, NULL);
+    on_applied(run, nullptr);
     env_timer_start(timer, ENV_MS / 2);
 }
 
@@ -249,8 +249,8 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
     struct errmsg em = {""};
     struct node_run *run = mem_new(sizeof *run);
     o.initial[0] = (struct formation_member){.id = 1, .address = "a:1"};
-    (void)env_mkdir(env, "/d", NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     run->script = arg;
     run->process = process;
     run->env = env;
@@ -300,7 +300,7 @@ static void cluster_closed(void *arg)
     services_free(&run->control);
     view_unref(run->view);
     sql_vars_free(run->vars);
-    UNIT_TRUE(run->control.change == NULL);
+    UNIT_TRUE(run->control.change == nullptr);
     mem_free(run);
     sim_exit(process);
 }

@@ -6,7 +6,7 @@
 static void a_long_line_delays_another_account_by_one_item(void)
 {
     static char items[50000];
-    struct fair_queue q = {NULL};
+    struct fair_queue q = {nullptr};
     for (size_t i = 1; i < sizeof items; i++) {
         fair_queue_push(&q, "guest", &items[i]);
     }

@@ -23,7 +23,7 @@ static void add_file(struct state *s, uint64_t era, const char *name, uint64_t l
                      enum flavour flavour, const char *before)
 {
     struct gtid_set *set = gtid_set_new(flavour);
-    UNIT_INT(gtid_set_parse(set, before, strlen(before), NULL), 0);
+    UNIT_INT(gtid_set_parse(set, before, strlen(before), nullptr), 0);
     struct filelist *more = filelist_add(s->files, last_size, 0, era, name, set);
     filelist_unref(s->files);
     s->files = more;
@@ -64,8 +64,8 @@ static void who_holds_nothing_begins_where_it_wishes(void)
 {
     struct state *s = history(mysql, 3, FLAVOUR_MYSQL), *none = state_new();
     UNIT_UINT(reads(none, "0 ", ":0", "oldest"), 0);
-    UNIT_UINT(reads(s, NULL, NULL, NULL), 5);
-    UNIT_UINT(reads(s, "0 ", ":0", NULL), 3);
+    UNIT_UINT(reads(s, nullptr, nullptr, nullptr), 5);
+    UNIT_UINT(reads(s, "0 ", ":0", nullptr), 3);
     UNIT_UINT(reads(s, "0 ", ":0", ""), 3);
     UNIT_UINT(reads(s, "0 ", ":0", "oldest"), 3);
     UNIT_UINT(reads(s, "0 ", ":0", "now"), 5);

@@ -40,7 +40,7 @@ static void ask_node(size_t node, const char *statement, const char *wanted)
 {
     answer[0] = 0;
     w.moves[0] = statement;
-    admin_sim_watch(w.mover, answered, NULL);
+    admin_sim_watch(w.mover, answered, nullptr);
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, w.node_hosts[node]);
     admin_sim_start(w.mover);
@@ -57,7 +57,7 @@ static void ask(const char *statement, const char *wanted)
 
 static struct failover *leaders_failover(void)
 {
-    return world_leader(&w) ? daemon_failover(world_leader(&w)->cluster->owner) : NULL;
+    return world_leader(&w) ? daemon_failover(world_leader(&w)->cluster->owner) : nullptr;
 }
 
 static bool is_due(struct world *world)
@@ -435,7 +435,7 @@ static void the_record_of_another_cluster_allows_no_rewind(void)
     UNIT_STR(end.doubt, "");
     world_leader(&w)->cluster->formation.cluster[0] = 'x';
     failover_judge_end(leaders_failover(), &end);
-    UNIT_TRUE(strstr(end.doubt, "--force-new-cluster") != NULL);
+    UNIT_TRUE(strstr(end.doubt, "--force-new-cluster") != nullptr);
     world_free(&w);
 }
 
@@ -559,7 +559,7 @@ static void cut_gtids_are_recognized(void)
         LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
         gtid_set_add(has, &(struct gtid){.flavour = FLAVOUR_MARIADB, .server = 1, .gno = gno});
         LOCAL_GTIDS(found) = gtid_find_cut("0-2-90..95,0-1-91..94,1-1-90..95", has);
-        UNIT_INT(found != NULL, gno >= 91 && gno <= 94);
+        UNIT_INT(found != nullptr, gno >= 91 && gno <= 94);
     }
 }
 

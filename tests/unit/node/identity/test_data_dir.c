@@ -35,7 +35,7 @@ static void it_is_made_once(void)
     UNIT_TRUE(again.incarnation == made.incarnation && again.server_id == made.server_id &&
               !strcmp(again.server_uuid, made.server_uuid));
     UNIT_INT(identity_open(env, dir, 4, &again, &em), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "belongs to node 3") != NULL);
+    UNIT_TRUE(strstr(em.text, "belongs to node 3") != nullptr);
     test_env_free(env);
     mem_free(dir);
 }
@@ -55,7 +55,7 @@ static void no_flipped_bit_makes_it_another_node(void)
     UNIT_TRUE(binlog_read(env, &file, "%s/node", dir));
     for (size_t bit = 0; bit < file.len * 8; bit++) {
         file.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        UNIT_INT(env_replace_file(env, dir, "node", file.data, file.len, NULL), 0);
+        UNIT_INT(env_replace_file(env, dir, "node", file.data, file.len, nullptr), 0);
         file.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         em.text[0] = 0;
         if (identity_open(env, dir, 3, &again, &em)) {

@@ -52,7 +52,7 @@ static const char *canned_answer(const struct canned_source *source, const char 
 static void put_answer(struct wire *w, uint32_t caps, const char *answer)
 {
     if (*answer == '!') {
-        put_err(w, (unsigned)strtoul(answer + 1, NULL, 10), NULL, "no");
+        put_err(w, (unsigned)strtoul(answer + 1, nullptr, 10), nullptr, "no");
         return;
     }
     const char *line_end = answer + strcspn(answer, "\n");
@@ -300,7 +300,7 @@ static void an_old_plugin_has_other_names(void)
 
 static void a_relaxed_source_has_to_write_its_redo_log(void)
 {
-    struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "0"}, {NULL, NULL}};
+    struct canned_answer answers[] = {{"SELECT @@GLOBAL.sync_binlog", "0"}, {nullptr, nullptr}};
     static const char *const values[] = {"0", "1", "2"};
     for (size_t i = 0; i < 3; i++) {
         answers[1] = (struct canned_answer){"SELECT @@GLOBAL.innodb_flush_log_at_trx_commit",
@@ -361,7 +361,7 @@ static void mariadb_is_asked_in_its_own_words(void)
     before = c;
     setting_checks_begin(&c, dialect_of_greeting("10.11.19-MariaDB"), true, false);
     while (setting_checks_query(&c)) {
-        setting_checks_answer(&c, E_TIMEOUT, NULL);
+        setting_checks_answer(&c, E_TIMEOUT, nullptr);
     }
     UNIT_UINT(setting_checks_count(&c, GRADE_UNKNOWN), c.n);
     setting_checks_keep(&c, &before); /* checks without an answer keep their last result */
@@ -548,7 +548,7 @@ static void expect_loss_text(const char *from, const char *to, enum flavour flav
 {
     char text[512];
     struct gtid_set *set = gtid_set_new(flavour);
-    UNIT_INT(gtid_set_parse(set, to, strlen(to), NULL), 0);
+    UNIT_INT(gtid_set_parse(set, to, strlen(to), nullptr), 0);
     loss_text(text, sizeof text, from, set, lost);
     UNIT_STR(text, expected);
     gtid_set_free(set);
@@ -569,7 +569,7 @@ static void an_alarm_names_what_was_not_protected(void)
                      "up to 2 transactions committed without protection: 0-1-8 to 0-1-9");
     expect_loss_text("0-1-7", "0-1-7", FLAVOUR_MARIADB, 0,
                      "semi-sync was off; no transaction committed meanwhile");
-    loss_text(text, sizeof text, "bin.1:44", NULL, 2);
+    loss_text(text, sizeof text, "bin.1:44", nullptr, 2);
     UNIT_STR(text, "2 transactions committed without protection");
 }
 
@@ -582,7 +582,7 @@ static void an_alarm_names_them_although_there_are_500_uuids(void)
         buf_printf(&all, "%08x-1111-1111-1111-111111111111:1-9,", i);
     }
     buf_str(&all, UUID ":1-7");
-    UNIT_INT(gtid_set_parse(held, buf_cstr(&all), all.len, NULL), 0);
+    UNIT_INT(gtid_set_parse(held, buf_cstr(&all), all.len, nullptr), 0);
     loss_print_held(from, sizeof from, held, UUID);
     buf_str(&all, ":8-10");
     expect_loss_text(from, buf_cstr(&all), FLAVOUR_MYSQL, 3,
@@ -633,7 +633,7 @@ static const char *advice_for(const struct verdict_facts *facts, enum problem_ki
             return command;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void the_verdict_says_why(void)
@@ -760,7 +760,7 @@ static void fake_drop(struct fake *f)
 {
     if (f->stream) {
         env_stream_close(f->stream);
-        f->stream = NULL;
+        f->stream = nullptr;
         server_auth_free(f->auth);
         wire_free(f->wire);
         f->in = false;
@@ -869,7 +869,7 @@ static void client_run_answer(void *owner, int status, const struct result *r)
     t->answers++;
     if (t->answers == 1) {
         UNIT_INT(status, 0);
-        UNIT_STR(result_value(r, 0, 0, NULL), "42");
+        UNIT_STR(result_value(r, 0, 0, nullptr), "42");
         if (t->stop_in_answer) {
             client_free(&t->client);
             return;
@@ -924,8 +924,8 @@ static void client_stop(struct sim_process *process, void *arg)
     sim_exit(process);
 }
 
-static const struct sim_program server_program = {server_start, server_stop, NULL},
-                                client_program = {client_start, client_stop, NULL};
+static const struct sim_program server_program = {server_start, server_stop, nullptr},
+                                client_program = {client_start, client_stop, nullptr};
 
 static void run_client(struct client_run *t, bool with_server)
 {
@@ -1008,15 +1008,15 @@ static void only_what_nobody_else_has_is_errant(void)
     static const char all_held[] = UUID_A ":1-4," UUID_C ":1-3";
     LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_GTIDS(held) = gtid_set_new(FLAVOUR_MYSQL);
-    UNIT_INT(gtid_set_parse(has, UUID_A ":1-6", strlen(UUID_A ":1-6"), NULL), 0);
-    UNIT_INT(gtid_set_parse(held, all_held, strlen(all_held), NULL), 0);
+    UNIT_INT(gtid_set_parse(has, UUID_A ":1-6", strlen(UUID_A ":1-6"), nullptr), 0);
+    UNIT_INT(gtid_set_parse(held, all_held, strlen(all_held), nullptr), 0);
     const struct judge_facts facts = {
         .has = has, .held = held, .source_uuid = UUID_A, .cuts = UUID_C ":4," UUID_D ":1"};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct judge_case what = {.set = gtid_set_new(FLAVOUR_MYSQL)};
         bool refused;
         snprintf(what.uuid, sizeof what.uuid, "%s", cases[i].uuid);
-        UNIT_INT(gtid_set_parse(what.set, cases[i].set, strlen(cases[i].set), NULL), 0);
+        UNIT_INT(gtid_set_parse(what.set, cases[i].set, strlen(cases[i].set), nullptr), 0);
         LOCAL_GTIDS(errant) = judge_errant(&what, &facts, &refused);
         LOCAL_BUF(text, 1 << 16);
         gtid_set_print(errant, &text);
@@ -1060,7 +1060,7 @@ static void a_replica_can_be_days_behind(void)
     struct cluster cluster = {.state = state_new()};
     struct filelist *none = filelist_new();
     filelist_unref(cluster.state->files);
-    cluster.state->files = filelist_add(none, 0, 0, 1, "bin.000001", NULL);
+    cluster.state->files = filelist_add(none, 0, 0, 1, "bin.000001", nullptr);
     cluster.state->file = (struct state_file){.era = 1, .name = "bin.000001"};
     struct lag *lag = lag_new(&env, &cluster);
     for (int i = 0; i < DAYS_S; i++) {

@@ -253,7 +253,7 @@ static void summarize(struct process_summary *summary, struct process_context co
         rowset_u64(&rs, row->id);
         rowset_str(&rs, row->user);
         rowset_str(&rs, "app7.example.com:54321");
-        rowset_str(&rs, NULL);
+        rowset_str(&rs, nullptr);
         rowset_str(&rs, row->command);
         rowset_u64(&rs, row->seconds);
         rowset_str(&rs, row->state);
@@ -278,9 +278,9 @@ static void summarize(struct process_summary *summary, struct process_context co
 static void the_holder_of_a_lock_is_a_steady_guess_unless_the_server_names_it(void)
 {
     struct session_row rows[] = {
-        {1, "pool", "Sleep", 900, "", NULL},
-        {2, "backup", "Sleep", 5, "", NULL},
-        {3, "app", "Sleep", 1, "", NULL},
+        {1, "pool", "Sleep", 900, "", nullptr},
+        {2, "backup", "Sleep", 5, "", nullptr},
+        {3, "app", "Sleep", 1, "", nullptr},
         {4, "app", "Query", 1, "Waiting for global read lock", "/* x */ insert into t values (1)"},
         {5, "dba", "Query", 5, "Waiting for backup lock", "ALTER TABLE t FORCE"}};
     struct process_summary s = {};
@@ -342,9 +342,9 @@ static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
 static void the_busiest_account_is_found_among_50000_sessions(void)
 {
     const struct session_row rows[] = {{1, "web", "Query", 1, "executing", "SELECT 1"},
-                                       {2, "leak", "Sleep", 9, "", NULL},
-                                       {3, "cron", "Sleep", 9, "", NULL},
-                                       {4, "leak", "Sleep", 9, "", NULL}};
+                                       {2, "leak", "Sleep", 9, "", nullptr},
+                                       {3, "cron", "Sleep", 9, "", nullptr},
+                                       {4, "leak", "Sleep", 9, "", nullptr}};
     struct process_summary s = {};
     summarize(&s, (struct process_context){.is_full = true}, rows, 4, 12500);
     UNIT_STR(s.busiest.user, "leak");

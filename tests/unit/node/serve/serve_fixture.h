@@ -79,7 +79,7 @@ static inline void load(const char *dir, unsigned number)
     char name[32];
     snprintf(name, sizeof name, "mysql-bin.%06u", number);
     struct binlog *b = binlog_load(dir, name);
-    UNIT_REQUIRE(b != NULL);
+    UNIT_REQUIRE(b != nullptr);
     node.files[node.n_files++] = b;
 }
 
@@ -116,7 +116,7 @@ static inline void node_begin(enum flavour flavour)
                                     .server_uuid = UUID_OF_NODE,
                                     .server_id = 4711,
                                     .started_wall = env_wall(env)};
-    UNIT_REQUIRE(store_open(env, path, NULL, &node.store, &em) == 0);
+    UNIT_REQUIRE(store_open(env, path, nullptr, &node.store, &em) == 0);
     mem_free(path);
     node.view = new_view(flavour);
 }
@@ -348,7 +348,7 @@ static inline uint32_t client_ready(struct client *c)
     UNIT_REQUIRE(c->in);
     c->id = client_auth_result(c->auth)->thread_id;
     client_auth_free(c->auth);
-    c->auth = NULL;
+    c->auth = nullptr;
     c->in = false;
     return c->id;
 }

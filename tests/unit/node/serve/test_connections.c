@@ -72,10 +72,10 @@ static bool push(int fd, struct wire *w)
 static const struct packet *pull(int fd, struct wire *w, struct packet *p)
 {
     uint8_t bytes[4096];
-    while (wire_next(w, p, NULL) <= 0) {
+    while (wire_next(w, p, nullptr) <= 0) {
         ssize_t n = recv(fd, bytes, sizeof bytes, 0);
-        if (n <= 0 || wire_feed(w, bytes, (size_t)n, NULL)) {
-            return NULL;
+        if (n <= 0 || wire_feed(w, bytes, (size_t)n, nullptr)) {
+            return nullptr;
         }
     }
     return p;
@@ -167,7 +167,7 @@ static size_t rss_kb(void)
     FILE *f = fopen("/proc/self/status", "r");
     while (f && fgets(line, sizeof line, f)) {
         if (!strncmp(line, "VmRSS:", 6)) {
-            kb = strtoul(line + 6, NULL, 10);
+            kb = strtoul(line + 6, nullptr, 10);
         }
     }
     if (f) {
@@ -229,7 +229,7 @@ static pid_t crowd_start(struct crowd *c, int *from, int *to)
 {
     int up[2], down[2];
     UNIT_REQUIRE(pipe(up) == 0 && pipe(down) == 0);
-    fflush(NULL);
+    fflush(nullptr);
     pid_t child = fork();
     UNIT_REQUIRE(child >= 0);
     if (child == 0) {

@@ -12,7 +12,7 @@ static void check_routes(enum relay_route route, const char *const *statements)
     }
 }
 
-#define ROUTES(route, ...) check_routes(route, (const char *const[]){__VA_ARGS__, NULL})
+#define ROUTES(route, ...) check_routes(route, (const char *const[]){__VA_ARGS__, nullptr})
 
 static void the_node_answers_for_the_binlog(void)
 {

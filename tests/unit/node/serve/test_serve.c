@@ -32,7 +32,7 @@ static void logs_in(void)
         client_login(&c, "nobody", "secret");
         UNIT_UINT(c.code, ER_ACCESS_DENIED);
         client_close(&c);
-        client_login(&c, "root", NULL); /* needs no password: it runs under the node's own uid */
+        client_login(&c, "root", nullptr); /* needs no password: it runs under the node's own uid */
         UNIT_TRUE(c.in);
         client_close(&c);
         WAIT_FOR(serve_sessions(node.serve) == 0);
@@ -52,7 +52,7 @@ static void logs_in_with_tls(void)
     UNIT_INT(tls_self_signed(names, 1, (int64_t)(env_wall(env) / 1000000), 1, &cert, &key, &em), 0);
     struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
     node.tls = tls_server_ctx(&files, &em);
-    struct tls_files none = {.ca = NULL};
+    struct tls_files none = {.ca = nullptr};
     node.client_tls = tls_client_ctx(TLS_REQUIRED, &none, &em);
     UNIT_REQUIRE(node.tls && node.client_tls);
     view_unref(node.view);
@@ -82,13 +82,13 @@ static void answers_commands(void)
     (void)client_open(&c);
     UNIT_UINT(client_command(&c, COM_PING), 0);
     UNIT_UINT(client_query(&c, "SELECT 1"), 0);
-    UNIT_STR(result_value(&c.result, 0, 0, NULL), "1");
+    UNIT_STR(result_value(&c.result, 0, 0, nullptr), "1");
     UNIT_UINT(client_query(&c, "SET @a = 'b'"), 0);
     UNIT_UINT(client_query(&c, "SELECT @a"), 0);
-    UNIT_STR(result_value(&c.result, 0, 0, NULL), "b");
+    UNIT_STR(result_value(&c.result, 0, 0, nullptr), "b");
     UNIT_UINT(client_command(&c, COM_RESET_CONNECTION), 0);
     UNIT_UINT(client_query(&c, "SELECT @a"), 0);
-    UNIT_TRUE(result_value(&c.result, 0, 0, NULL) == NULL);
+    UNIT_TRUE(result_value(&c.result, 0, 0, nullptr) == nullptr);
     UNIT_UINT(client_command(&c, COM_DEBUG), ER_UNKNOWN_COM);
     UNIT_UINT(client_query(&c, "FROBNICATE"), ER_PARSE);
     struct register_slave r = {.server_id = 7, .host = "here", .port = 3306};
@@ -128,7 +128,7 @@ static void keeps_what_is_sent_ahead(void)
     node_begin(FLAVOUR_MYSQL);
     node_serve();
     uint32_t id = client_open(&victim);
-    client_login(&c, "root", NULL);
+    client_login(&c, "root", nullptr);
     (void)client_ready(&c);
     snprintf(kill, sizeof kill, "KILL %u", (unsigned)id);
     result_reset(&c.result);
@@ -142,10 +142,10 @@ static void keeps_what_is_sent_ahead(void)
     c.answered = false;
     result_reset(&c.result);
     wire_seq_set(c.wire, 1);
-    client_readable(&c, NULL, 0);
+    client_readable(&c, nullptr, 0);
     WAIT_FOR(c.answered);
     UNIT_INT(c.answer, RESULT_DONE);
-    UNIT_STR(result_value(&c.result, 0, 0, NULL), "2");
+    UNIT_STR(result_value(&c.result, 0, 0, nullptr), "2");
     WAIT_FOR(victim.closed);
     client_close(&c);
     client_close(&victim);
@@ -242,7 +242,7 @@ static void marks_what_it_skips(void)
     WAIT_FOR(c.heartbeats == 1);
     UNIT_STR(c.heartbeat_file, "mysql-bin.000001");
     UNIT_UINT(c.heartbeat_pos, end_of_last);
-    UNIT_TRUE(memchr(c.types.data, EVENT_HEARTBEAT_V2, c.types.len) != NULL);
+    UNIT_TRUE(memchr(c.types.data, EVENT_HEARTBEAT_V2, c.types.len) != nullptr);
     UNIT_TRUE(c.seq_ok && c.crc_ok);
     client_close(&c);
     gtid_set_free(have);
@@ -267,7 +267,7 @@ static void dumps_by_position(void)
         dump_position(&c, "mysql-bin.000002", (uint32_t)pos, DUMP_NON_BLOCK);
         wait_end(&c);
         UNIT_TRUE(c.ended && !c.flagged);
-        expected(&want, 1, pos, NULL);
+        expected(&want, 1, pos, nullptr);
         got_all(&c, &want);
         UNIT_UINT(c.formats, 1);
         UNIT_TRUE(pos == 4 ? c.first_log_pos != 0 : c.first_log_pos == 0 && c.first_created == 0);
@@ -308,7 +308,7 @@ static void dumps_a_named_file_by_gtid(void)
     got_all(&c, &want);
     UNIT_UINT(c.first_rotate_size, EVENT_HEADER_SIZE + 8 + 16);
     UNIT_UINT(c.heartbeats, n / 2);
-    UNIT_TRUE(memchr(c.types.data, EVENT_HEARTBEAT_V2, c.types.len) == NULL);
+    UNIT_TRUE(memchr(c.types.data, EVENT_HEARTBEAT_V2, c.types.len) == nullptr);
     buf_free(&want);
     client_close(&c);
     gtid_set_free(have);
@@ -329,7 +329,7 @@ static void leaves_tagged_transactions_out(void)
     dump_gtid(&c, have, DUMP_NON_BLOCK | DUMP_SKIP_TAGGED, "");
     wait_end(&c);
     UNIT_TRUE(c.ended && c.n_stored > 0 && c.heartbeats > 0 && c.crc_ok && c.seq_ok);
-    UNIT_TRUE(memchr(c.types.data, EVENT_GTID_TAGGED, c.types.len) == NULL);
+    UNIT_TRUE(memchr(c.types.data, EVENT_GTID_TAGGED, c.types.len) == nullptr);
     client_close(&c);
     gtid_set_free(have);
     node_end();
@@ -392,7 +392,7 @@ static void leaves_annotations_out(void)
     dump_position(&c, "mysql-bin.000001", 4, DUMP_NON_BLOCK);
     wait_end(&c);
     UNIT_TRUE(c.ended && c.n_stored > 0);
-    UNIT_TRUE(memchr(c.types.data, EVENT_ANNOTATE_ROWS, c.types.len) == NULL);
+    UNIT_TRUE(memchr(c.types.data, EVENT_ANNOTATE_ROWS, c.types.len) == nullptr);
     client_close(&c);
     node_end();
 }
@@ -429,12 +429,12 @@ static void waits_for_more(void)
     UNIT_UINT(c.first_created, 0);
     UNIT_UINT(c.formats, 1);
     put_files(1, 1);
-    expected(&want, 1, node.files[1]->events[2].start, NULL);
+    expected(&want, 1, node.files[1]->events[2].start, nullptr);
     WAIT_FOR(c.stored.len >= want.len);
     got_all(&c, &want);
     UNIT_UINT(c.formats, 2); /* the second one came with the events */
     buf_free(&want);
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     WAIT_FOR(early.stored.len >= want.len);
     got_all(&early, &want);
     UNIT_UINT(early.rotates, 2);
@@ -492,7 +492,7 @@ static void goes_on_with_the_next_era(void)
         first++;
     }
     node.n_files = 1;
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     node.n_files = 2;
     buf_bytes(&want, next->bytes + next->events[first].start, next->n - next->events[first].start);
     WAIT_FOR(c.stored.len >= want.len);
@@ -572,9 +572,9 @@ static void slow_reader_is_bounded(void)
     uint64_t at = 0;
     node_begin(FLAVOUR_MYSQL);
     load_large(SIZE);
-    store_file(node.store, ++node.index, 0, 1, node.files[0]->name, NULL);
+    store_file(node.store, ++node.index, 0, 1, node.files[0]->name, nullptr);
     store_write(node.store, ++node.index, 4, node.files[0]->bytes + 4, node.files[0]->n - 4,
-                node.files[0]->n, NULL, NULL, NULL);
+                node.files[0]->n, nullptr, nullptr, nullptr);
     node_serve();
     WAIT_FOR(idle());
     (void)client_open(&c);
@@ -585,7 +585,7 @@ static void slow_reader_is_bounded(void)
     serve_each_replica(node.serve, take_position, &at);
     UNIT_TRUE(at > PACKET_HEADER && at < BOUND);
     env_stream_pause(c.stream, false);
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     WAIT_FOR(c.stored.len >= want.len);
     got_all(&c, &want);
     buf_free(&want);
@@ -618,9 +618,9 @@ static void lets_who_may_have_it_all_come_again(void)
     struct gtid_set *have = gtid_set_new(FLAVOUR_MYSQL);
     node_begin(FLAVOUR_MYSQL);
     load_large(8 << 20);
-    store_file(node.store, ++node.index, 0, 1, node.files[0]->name, NULL);
+    store_file(node.store, ++node.index, 0, 1, node.files[0]->name, nullptr);
     store_write(node.store, ++node.index, 4, node.files[0]->bytes + 4, node.files[0]->n - 4,
-                node.files[0]->n, NULL, NULL, NULL);
+                node.files[0]->n, nullptr, nullptr, nullptr);
     node_serve();
     WAIT_FOR(idle());
     (void)client_open(&by_position);
@@ -632,8 +632,8 @@ static void lets_who_may_have_it_all_come_again(void)
     dump_position(&by_position, "mysql-bin.000001", 4, 0);
     dump_gtid(&by_gtid, have, 0, "");
     WAIT_FOR(both_have_begun());
-    store_file(node.store, ++node.index, 0, 1, "mysql-bin.000002", NULL);
-    store_file(node.store, ++node.index, 0, 1, "mysql-bin.000003", NULL);
+    store_file(node.store, ++node.index, 0, 1, "mysql-bin.000002", nullptr);
+    store_file(node.store, ++node.index, 0, 1, "mysql-bin.000003", nullptr);
     store_purge(node.store, ++node.index, 1, "mysql-bin.000003", (struct filelist_kept){});
     bool purged = false;
     store_drain(node.store, note, &purged);
@@ -642,7 +642,7 @@ static void lets_who_may_have_it_all_come_again(void)
     env_stream_pause(by_gtid.stream, false);
     WAIT_FOR(by_position.closed && by_gtid.closed);
     UNIT_UINT(by_position.code, ER_DUMP_FATAL);
-    UNIT_TRUE(strstr(by_position.message, "could not find next log") != NULL);
+    UNIT_TRUE(strstr(by_position.message, "could not find next log") != nullptr);
     UNIT_UINT(by_gtid.code, 0);
     UNIT_TRUE(by_gtid.n_stored > 0 && !by_gtid.ended);
     client_close(&by_position);
@@ -674,7 +674,7 @@ static void closes_with_all_open(void)
     serve_close(node.serve, note, &node.serve_closed);
     UNIT_TRUE(!node.serve_closed);
     WAIT_FOR(node.serve_closed);
-    node.serve = NULL;
+    node.serve = nullptr;
     for (size_t i = 0; i < 6; i++) {
         WAIT_FOR(c[i].closed);
         UNIT_TRUE(i % 2 == 0 || c[i].ended);
@@ -751,7 +751,7 @@ static void reports_a_bad_address(void)
     node_begin(FLAVOUR_MYSQL);
     snprintf(node.config.socket, sizeof node.config.socket, "%s/no/such/dir/s", unit_tmpdir());
     UNIT_TRUE(services_serve(&node.control, node.store, node.view, &node.serve, &em) < 0);
-    UNIT_TRUE(node.serve == NULL && strstr(em.text, "[mysql] socket") != NULL);
+    UNIT_TRUE(node.serve == nullptr && strstr(em.text, "[mysql] socket") != nullptr);
     node_end();
 }
 

@@ -49,12 +49,12 @@ static void refuses_what_can_never_be(void)
     dump_gtid(&c, have, 0, "");
     WAIT_FOR(c.code);
     UNIT_UINT(c.code, ER_DUMP_FATAL);
-    UNIT_TRUE(strstr(c.message, "purged required binary logs") != NULL);
+    UNIT_TRUE(strstr(c.message, "purged required binary logs") != nullptr);
     client_close(&c);
     (void)client_open(&c); /* this client does not say that it knows checksums */
     dump_position(&c, "mysql-bin.000002", 4, 0);
     WAIT_FOR(c.code);
-    UNIT_TRUE(strstr(c.message, "can not handle replication events with the checksum") != NULL);
+    UNIT_TRUE(strstr(c.message, "can not handle replication events with the checksum") != nullptr);
     UNIT_UINT(c.rotates, 1);
     client_close(&c);
     gtid_set_free(have);
@@ -67,7 +67,7 @@ static void refuses_in_the_source_s_words(void)
 {
     char m[512], want[512];
     for (int mariadb = 0; mariadb < 2; mariadb++) {
-        view_version = mariadb ? NULL : "5.6.51-holdfast";
+        view_version = mariadb ? nullptr : "5.6.51-holdfast";
         node_begin(mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
         load(mariadb ? "mariadb-10.11-all-events" : "mysql-5.6-all-events", 1);
         put_files(0, 1);
@@ -107,7 +107,7 @@ static void refuses_in_the_source_s_words(void)
         client_close(&c);
         node_end();
     }
-    view_version = NULL;
+    view_version = nullptr;
 }
 
 static void count_replica(void *arg, const struct serve_replica *replica)
@@ -130,7 +130,7 @@ static void ends_the_older_in_the_source_s_words(void)
 {
     for (int mariadb = 0; mariadb < 2; mariadb++) {
         struct client two[2];
-        view_version = mariadb ? NULL : "5.6.51-holdfast";
+        view_version = mariadb ? nullptr : "5.6.51-holdfast";
         node_begin(mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
         load(mariadb ? "mariadb-10.11-all-events" : "mysql-5.6-all-events", 1);
         put_files(0, 1);
@@ -156,14 +156,14 @@ static void ends_the_older_in_the_source_s_words(void)
                 ? strstr(
                       two[0].message,
                       "A slave with the same server_uuid/server_id is already connected; the first") !=
-                      NULL
+                      nullptr
                 : two[0].ended);
         UNIT_TRUE(!two[1].closed);
         client_close(&two[0]);
         client_close(&two[1]);
         node_end();
     }
-    view_version = NULL;
+    view_version = nullptr;
 }
 
 static void refuses_anonymous_transactions(void)

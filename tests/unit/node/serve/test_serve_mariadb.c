@@ -17,7 +17,7 @@ static void begin_mariadb(unsigned first, unsigned second)
 
 static bool has_type(const struct client *c, uint8_t type)
 {
-    return c->types.len && memchr(c->types.data, type, c->types.len) != NULL;
+    return c->types.len && memchr(c->types.data, type, c->types.len) != nullptr;
 }
 
 /* Opens a client that is at the position `state` ("": at the beginning). `more` sets further
@@ -47,10 +47,11 @@ static void look_into(const struct client *c, struct found *f)
         const uint8_t *event = c->stored.data + at;
         struct event_header h;
         struct event_query q;
-        if (!UNIT_INT(event_peek(event, c->stored.len - at, &h, NULL), 0)) {
+        if (!UNIT_INT(event_peek(event, c->stored.len - at, &h, nullptr), 0)) {
             return;
         }
-        if (h.type == EVENT_QUERY && event_query_read(&c->format, event, h.size, &q, NULL) == 0) {
+        if (h.type == EVENT_QUERY &&
+            event_query_read(&c->format, event, h.size, &q, nullptr) == 0) {
             bool begin = event_query_is(&q, "BEGIN"), dummy = event_query_begins(&q, "# Dum");
             f->begins += begin;
             f->dummies += dummy;
@@ -144,8 +145,8 @@ static void fails_where_nothing_can_stand_for_it(void)
     UNIT_TRUE(
         strstr(c.message,
                "Failed to replace GTID event with backwards-compatible event: corrupt event.") !=
-        NULL);
-    UNIT_TRUE(strstr(c.message, "the last event read from 'mysql-bin.000001' at 5312") != NULL);
+        nullptr);
+    UNIT_TRUE(strstr(c.message, "the last event read from 'mysql-bin.000001' at 5312") != nullptr);
     look_into(&c, &f);
     UNIT_UINT(f.begins, 14);
     /* three DDL statements; the GTID list and the checkpoint */
@@ -169,10 +170,10 @@ static void tells_who_diverged(void)
          "requested to start from GTID 5-99-1, which is not in the master's binlog. Since"},
         {"0-31-500,5-77-2", ", @slave_gtid_strict_mode=1",
          "The binlog on the master is missing the GTID 0-31-500"},
-        {"0-31-99999,5-77-2", "", NULL}, /* it may have read from the source before */
-        {"0-99-2000,5-77-2", "", NULL},
+        {"0-31-99999,5-77-2", "", nullptr}, /* it may have read from the source before */
+        {"0-99-2000,5-77-2", "", nullptr},
         /* the node does not know domain 7 */
-        {"0-31-1008,5-77-2,7-1-1", ", @slave_gtid_strict_mode=1", NULL},
+        {"0-31-1008,5-77-2,7-1-1", ", @slave_gtid_strict_mode=1", nullptr},
     };
     begin_mariadb(1, 0);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -182,7 +183,7 @@ static void tells_who_diverged(void)
         dump_position(&c, "", 4, 0);
         WAIT_FOR(c.code || c.closed || c.heartbeats > 2);
         UNIT_UINT(c.code, cases[i].text ? ER_DUMP_FATAL : 0);
-        if (cases[i].text && !UNIT_TRUE(strstr(c.message, cases[i].text) != NULL)) {
+        if (cases[i].text && !UNIT_TRUE(strstr(c.message, cases[i].text) != nullptr)) {
             fprintf(stderr, "%s: %s\n", cases[i].state, c.message);
         }
         UNIT_TRUE(cases[i].text || !has_type(&c, EVENT_QUERY));

@@ -44,7 +44,7 @@ static void need_begin(size_t in_store)
     for (unsigned i = 0; i < FILES; i++) {
         load("mysql-9.7-all-events", i + 1);
         uint64_t size = i ? node.files[i - 1]->n : 0; /* of the file before */
-        struct filelist *list = filelist_add(c->state->files, size, 0, 1, NAMES[i], NULL);
+        struct filelist *list = filelist_add(c->state->files, size, 0, 1, NAMES[i], nullptr);
         filelist_unref(c->state->files);
         c->state->files = list;
     }
@@ -76,7 +76,7 @@ static bool named(const char *text)
 {
     struct cluster_need n;
     purge_own_need(&node.control, &n);
-    return strstr(n.who, text) != NULL;
+    return strstr(n.who, text) != nullptr;
 }
 
 static void look(void *arg, const struct serve_replica *replica)

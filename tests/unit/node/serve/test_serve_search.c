@@ -19,7 +19,7 @@ static void begin_node(void)
 static void expect_start(struct sql_session *session, const char *clause, const char *want)
 {
     struct reply reply = {};
-    struct sql_statement *for_loop = NULL;
+    struct sql_statement *for_loop = nullptr;
     LOCAL_STR(sql) = mem_printf("SHOW BINLOG START %s", clause);
     struct sql_vars *from_loop = sql_vars_new();
     UNIT_REQUIRE(!sql_vars_set(from_loop, SQL_CURRENT, ""));
@@ -42,7 +42,7 @@ static void ignore_change(struct store_sub *files)
 
 static void note_left(struct store_sub *files)
 {
-    files->owner = NULL;
+    files->owner = nullptr;
 }
 
 static void the_statement_finds_places(void)
@@ -51,7 +51,7 @@ static void the_statement_finds_places(void)
     char gtid[GTID_TEXT_SIZE];
     begin_node();
     store_subscribe(node.store, &files, env, ignore_change);
-    WAIT_FOR(files.fileset != NULL);
+    WAIT_FOR(files.fileset != nullptr);
     struct sql_session c = {.env = env,
                             .view = node.view,
                             .vars = sql_vars_new(),
@@ -96,7 +96,7 @@ static void a_search_is_no_replica(void)
     begin_node();
     uint64_t from = node.files[0]->txns[0].end;
     LOCAL_STR(set) = mem_printf("SET @holdfast_search_from = %llu", (unsigned long long)from);
-    expected(&want, 0, from, NULL);
+    expected(&want, 0, from, nullptr);
     client_open(&search);
     replica_variables(&search);
     UNIT_UINT(client_query(&search, set), 0);

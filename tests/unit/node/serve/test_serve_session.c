@@ -51,7 +51,7 @@ static bool change_user(struct client *c, const char *user, const char *password
     wire_put(c->wire, answer, native ? NATIVE_SIZE : SHA2_SIZE);
     client_flush(c);
     WAIT_FOR((packets > 1 && last[0] != 1) || c->closed); /* 01 03 is not the end: an OK follows */
-    c->raw = NULL;
+    c->raw = nullptr;
     wire_seq_reset(c->wire);
     return packets > 1 && last[0] == 0;
 }
@@ -66,14 +66,14 @@ static void changes_its_user(void)
     UNIT_UINT(client_query(&c, "SHOW BINARY LOG STATUS"), 1227);
     UNIT_TRUE(change_user(&c, "eye", "glass", "caching_sha2_password"));
     UNIT_UINT(client_query(&c, "SELECT USER(), DATABASE(), @a"), 0);
-    UNIT_TRUE(strncmp(result_value(&c.result, 0, 0, NULL), "eye@", 4) == 0);
-    UNIT_STR(result_value(&c.result, 0, 1, NULL), "shop");
+    UNIT_TRUE(strncmp(result_value(&c.result, 0, 0, nullptr), "eye@", 4) == 0);
+    UNIT_STR(result_value(&c.result, 0, 1, nullptr), "shop");
     /* the session is new, so its variables are gone */
-    UNIT_TRUE(result_value(&c.result, 0, 2, NULL) == NULL);
+    UNIT_TRUE(result_value(&c.result, 0, 2, nullptr) == nullptr);
     UNIT_UINT(client_query(&c, "SELECT 1"), 0);
     UNIT_TRUE(change_user(&c, "repl", "secret", "mysql_native_password"));
     UNIT_UINT(client_query(&c, "SELECT CURRENT_USER()"), 0);
-    UNIT_TRUE(strncmp(result_value(&c.result, 0, 0, NULL), "repl@", 5) == 0);
+    UNIT_TRUE(strncmp(result_value(&c.result, 0, 0, nullptr), "repl@", 5) == 0);
     UNIT_UINT(serve_sessions(node.serve), 1);
     client_close(&c);
     node_end();
@@ -285,9 +285,9 @@ static size_t put_large_statement(struct buf *file, size_t size)
     buf_bytes(file, b->bytes, head);
     put_event(file, body, size);
     put_event(file, body, 100);
-    store_file(node.store, ++node.index, 0, 1, b->name, NULL);
-    store_write(node.store, ++node.index, 4, file->data + 4, file->len - 4, file->len, NULL, NULL,
-                NULL);
+    store_file(node.store, ++node.index, 0, 1, b->name, nullptr);
+    store_write(node.store, ++node.index, 4, file->data + 4, file->len - 4, file->len, nullptr,
+                nullptr, nullptr);
     WAIT_FOR(idle());
     mem_free(body);
     binlog_free(b);
@@ -374,7 +374,7 @@ static void ends_between_transactions(void)
     UNIT_UINT(c[0].n_stored, 1); /* the large one, but not the small one after it */
     UNIT_TRUE(c[0].ended && c[0].crc_ok && c[0].seq_ok);
     WAIT_FOR(node.serve_closed);
-    node.serve = NULL;
+    node.serve = nullptr;
     UNIT_TRUE(env_now(env) - began < 5 * ENV_S);
     env_stream_pause(c[1].stream, false);
     WAIT_FOR(c[1].closed);

@@ -27,7 +27,7 @@ static void read_sample(void)
                             unit_srcdir());
     FILE *f = fopen(path, "rb");
     mem_free(path);
-    UNIT_REQUIRE(f != NULL);
+    UNIT_REQUIRE(f != nullptr);
     sample_size = fread(sample, 1, sizeof sample, f);
     fclose(f);
     UNIT_REQUIRE(sample_size > 1000 && sample_size < SAMPLE_MAX);
@@ -73,11 +73,12 @@ static void node_start(struct sim_process *process, struct env *env, void *arg)
     node->control = (struct control){.loop = env, .config = &node->config};
     node->view = new_view();
     UNIT_INT(env_make_dir(env, "/", "data", &em), 0);
-    UNIT_INT(store_open(env, "/data", NULL, &node->store, &em), 0);
+    UNIT_INT(store_open(env, "/data", nullptr, &node->store, &em), 0);
     UNIT_INT(services_serve(&node->control, node->store, node->view, &node->serve, &em), 0);
     if (store_checkpoint_index(node->store) == 0) {
-        store_file(node->store, 1, 0, 1, "mysql-bin.000001", NULL);
-        store_write(node->store, 2, 4, sample + 4, sample_size - 4, sample_size, NULL, NULL, NULL);
+        store_file(node->store, 1, 0, 1, "mysql-bin.000001", nullptr);
+        store_write(node->store, 2, 4, sample + 4, sample_size - 4, sample_size, nullptr, nullptr,
+                    nullptr);
     }
 }
 
@@ -180,7 +181,7 @@ static void take_packet(struct client *c, const struct packet *p)
         UNIT_TRUE(rv >= 0);
         if (rv == CLIENT_AUTH_DONE) {
             client_auth_free(c->auth);
-            c->auth = NULL;
+            c->auth = nullptr;
             next_command(c);
         }
     } else if (c->dumping) {
@@ -272,11 +273,11 @@ static void begin(struct world *w, uint64_t seed, unsigned clients, bool silent)
 {
     *w = (struct world){.sim = sim_new(seed)};
     read_sample();
-    sim_on_failure(w->sim, fail, NULL);
+    sim_on_failure(w->sim, fail, nullptr);
     sim_log_level(w->sim, ENV_ERROR);
     w->hf = sim_host_new(w->sim, "hf");
     w->far = sim_host_new(w->sim, "far");
-    sim_start(w->hf, &node_program, NULL);
+    sim_start(w->hf, &node_program, nullptr);
     sim_run(w->sim, ENV_S);
     w->crowd.n = clients;
     w->crowd.silent = silent;
@@ -288,7 +289,7 @@ static void end(struct world *w)
     sim_stop(w->far);
     sim_stop(w->hf);
     sim_run(w->sim, 5 * ENV_S);
-    UNIT_TRUE(sim_host_process(w->hf) == NULL && sim_host_process(w->far) == NULL);
+    UNIT_TRUE(sim_host_process(w->hf) == nullptr && sim_host_process(w->far) == nullptr);
     UNIT_TRUE(!sim_failed(w->sim));
     sim_free(w->sim);
 }

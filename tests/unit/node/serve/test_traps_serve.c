@@ -6,7 +6,7 @@
 
 static bool has_type(const struct client *c, uint8_t type)
 {
-    return c->types.len && memchr(c->types.data, type, c->types.len) != NULL;
+    return c->types.len && memchr(c->types.data, type, c->types.len) != nullptr;
 }
 
 static void begin_with(enum flavour flavour, const char *dir, unsigned first, unsigned second)
@@ -86,7 +86,7 @@ static void trap_08_none_does_not_strip_checksums(void)
     UNIT_UINT(c.first_rotate_size, EVENT_HEADER_SIZE + 8 + strlen("mysql-bin.000001"));
     UNIT_UINT(c.format.checksum, CHECKSUM_CRC32);
     struct buf want;
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     got_all(&c, &want); /* the events have their checksums, and these are right */
     buf_free(&want);
     client_close(&c);
@@ -94,7 +94,7 @@ static void trap_08_none_does_not_strip_checksums(void)
     dump_position(&c, "mysql-bin.000001", 4, 0);
     WAIT_FOR(c.code);
     UNIT_UINT(c.code, ER_DUMP_FATAL);
-    UNIT_TRUE(strstr(c.message, "checksum") != NULL);
+    UNIT_TRUE(strstr(c.message, "checksum") != nullptr);
     client_close(&c);
     node_end();
 }
@@ -226,7 +226,7 @@ static void trap_15_a_crash_leaves_no_rotate(void)
     dump_position(&c, "mysql-bin.000001", 4, DUMP_NON_BLOCK);
     wait_end(&c);
     UNIT_TRUE(c.ended);
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     got_all(&c, &want);
     UNIT_UINT(c.rotates, 2);
     UNIT_STR(c.rotate_file, "mysql-bin.000002");
@@ -248,7 +248,7 @@ static void trap_19_mariadb_replicas_ask_more(void)
     UNIT_UINT(client_query(&dump, "SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'"), 0);
     UNIT_UINT(dump.result.ncols, 2);
     UNIT_UINT(client_query(&dump, "SHOW VARIABLES LIKE 'SERVER_ID'"), 0);
-    UNIT_STR(result_value(&dump.result, 0, 1, NULL), "4711");
+    UNIT_STR(result_value(&dump.result, 0, 1, nullptr), "4711");
     /* test_control tries it with a file; here is no cluster */
     UNIT_UINT(client_query(&dump, "SELECT binlog_gtid_pos(NULL,4)"), 0);
     UNIT_UINT(client_query(&dump, "SET @mariadb_slave_capability=4"), 0);
@@ -273,7 +273,7 @@ static void trap_20_errors_have_effects(void)
     (void)client_open(&c);
     UNIT_UINT(client_query(&c, "SET @something_new = 17"), 0);
     UNIT_UINT(client_query(&c, "SELECT @something_else"), 0);
-    UNIT_TRUE(result_value(&c.result, 0, 0, NULL) == NULL);
+    UNIT_TRUE(result_value(&c.result, 0, 0, nullptr) == nullptr);
     UNIT_UINT(client_query(&c, "SELECT @@GLOBAL.gtid_mode"), ER_UNKNOWN_VARIABLE);
     UNIT_UINT(client_query(&c, "SELECT @@global.something_new"), ER_UNKNOWN_VARIABLE);
     UNIT_UINT(client_query(&c, "SELECT @@global.gtid_domain_id"), 0);
@@ -325,7 +325,7 @@ static void trap_22_own_events_follow_the_last_format(void)
     UNIT_TRUE(c.ended);
     UNIT_UINT(c.rotates, 3);
     UNIT_UINT(c.formats, 3);
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     got_all(&c, &want); /* crc_ok: each event fits the format description before it */
     buf_free(&want);
     client_close(&c);
@@ -377,7 +377,7 @@ static void trap_24_anonymous_transactions_and_auto_position(void)
     dump_gtid(&c, have, 0, "");
     WAIT_FOR(c.code);
     UNIT_UINT(c.code, ER_DUMP_FATAL);
-    UNIT_TRUE(strstr(c.message, "anonymous transaction") != NULL);
+    UNIT_TRUE(strstr(c.message, "anonymous transaction") != nullptr);
     client_close(&c);
     (void)client_open(&c); /* by position they can be served */
     replica_variables(&c);
@@ -407,7 +407,7 @@ static void trap_25_longer_names_are_newer(void)
     dump_position(&c, "mysql-bin.999999", 4, DUMP_NON_BLOCK);
     wait_end(&c);
     UNIT_TRUE(c.ended);
-    expected(&want, 0, 4, NULL);
+    expected(&want, 0, 4, nullptr);
     got_all(&c, &want);
     UNIT_STR(c.rotate_file, "mysql-bin.1000000");
     buf_free(&want);

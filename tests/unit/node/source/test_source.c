@@ -15,20 +15,20 @@ static const struct {
     uint16_t port;
 } candidates[] = {
     {"db1", 0, "db1", 3306},
-    {"db1", 1, NULL, 0},
+    {"db1", 1, nullptr, 0},
     {"db1,db2:3307", 0, "db1", 3306},
     {"db1,db2:3307", 1, "db2", 3307},
-    {"db1,db2:3307", 2, NULL, 0},
+    {"db1,db2:3307", 2, nullptr, 0},
     {"db1:3308 , db2", 0, "db1", 3308},
     {"db1:3308 , db2", 1, "db2", 3306},
     {"[::1]:3309,fe80::2", 0, "::1", 3309},
     {"[::1]:3309,fe80::2", 1, "fe80::2", 3306},
-    {"", 0, NULL, 0},
-    {"db1,", 1, NULL, 0},
-    {",db1", 0, NULL, 0},
-    {"db1:0", 0, NULL, 0},
-    {"db1:99999", 0, NULL, 0},
-    {"/var/run/sock", 0, NULL, 0}, /* a path is not a source */
+    {"", 0, nullptr, 0},
+    {"db1,", 1, nullptr, 0},
+    {",db1", 0, nullptr, 0},
+    {"db1:0", 0, nullptr, 0},
+    {"db1:99999", 0, nullptr, 0},
+    {"/var/run/sock", 0, nullptr, 0}, /* a path is not a source */
 };
 
 static void candidates_are_read(void)
@@ -38,7 +38,7 @@ static void candidates_are_read(void)
         struct env_addr addr;
         snprintf(settings.host, sizeof settings.host, "%s", candidates[i].host);
         bool found = source_candidate(&settings, candidates[i].i, &addr);
-        UNIT_UINT(found, candidates[i].want != NULL);
+        UNIT_UINT(found, candidates[i].want != nullptr);
         if (found && candidates[i].want) {
             UNIT_STR(addr.host, candidates[i].want);
             UNIT_UINT(addr.port, candidates[i].port);
@@ -118,7 +118,7 @@ static void an_empty_pem_file_is_refused(void)
     const char *const paths[PEM_FILES] = {[PEM_CA] = ca, [PEM_CERT] = "", [PEM_KEY] = ""};
     UNIT_INT(env_replace_file(env, unit_tmpdir(), "ca.pem", "", 0, &em), 0);
     UNIT_INT(pem_read_now(env, paths, texts, &em), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "ca.pem is empty") != NULL);
+    UNIT_TRUE(strstr(em.text, "ca.pem is empty") != nullptr);
     pem_free(texts);
     UNIT_INT(env_replace_file(env, unit_tmpdir(), "ca.pem", "text", 4, &em), 0);
     UNIT_INT(pem_read_now(env, paths, texts, &em), 0);

@@ -44,7 +44,7 @@ static struct rig begin_with(const struct source_sim_options *options,
                              const char *const *statements)
 {
     struct rig rig = {.sim = sim_new(unit_seed())};
-    sim_on_failure(rig.sim, failure, NULL);
+    sim_on_failure(rig.sim, failure, nullptr);
     rig.db = sim_host_new(rig.sim, "db1");
     rig.node_host = sim_host_new(rig.sim, "node1");
     rig.tool = sim_host_new(rig.sim, "tool1");
@@ -61,7 +61,7 @@ static struct rig begin_with(const struct source_sim_options *options,
 
 static struct rig begin_following(const struct source_sim_options *options)
 {
-    static const char *const statements[] = {SET_SOURCE("db1"), "START REPLICA", NULL};
+    static const char *const statements[] = {SET_SOURCE("db1"), "START REPLICA", nullptr};
     return begin_with(options, statements);
 }
 
@@ -119,7 +119,7 @@ static void end_and_compare(struct rig *rig)
 static void a_source_is_checked_before_it_is_followed(void)
 {
     static const char *const statements[] = {SET_SOURCE("db1, db2"), "CHECK REPLICATION SOURCE",
-                                             NULL};
+                                             nullptr};
     struct source_sim_options options = source_sim_defaults(FLAVOUR_MYSQL);
     struct rig rig = begin_with(&options, statements);
     end_rig(&rig);
@@ -245,7 +245,7 @@ static bool all_acknowledged_there(void *arg)
 static struct promotion promote(enum flavour flavour, size_t lacks, size_t own)
 {
     static const char *const statements[] = {
-        "STOP REPLICA", "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db2'", "START REPLICA", NULL};
+        "STOP REPLICA", "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db2'", "START REPLICA", nullptr};
     struct promotion p = {.rig = follow(flavour, 3, 200, 0)};
     struct source_sim_options options = source_sim_defaults(flavour);
     const struct history *old = source_sim_history(p.rig.source);

@@ -74,7 +74,7 @@ static void rig_clear(struct rig *rig)
 {
     reply_free(&rig->reply);
     sql_statement_free(rig->statement);
-    rig->statement = NULL;
+    rig->statement = nullptr;
 }
 
 static void rig_close(struct rig *rig)
@@ -116,7 +116,7 @@ static const char *answer(struct rig *rig, const char *text)
     }
     for (size_t row = 0; row < table_rows(r->table); row++) {
         for (size_t c = 0; c < table_columns(r->table); c++) {
-            const char *cell = table_cell(r->table, row, c, NULL);
+            const char *cell = table_cell(r->table, row, c, nullptr);
             buf_printf(&line, "%s%s", c ? "," : "|", cell ? cell : "~");
         }
     }
@@ -135,12 +135,12 @@ static void views_are_counted(void)
     UNIT_TRUE(view_ref(view) == view);
     view_unref(view);
     UNIT_TRUE(view_user(view, "repl", "10.0.0.7") == &view->users[1]);
-    UNIT_TRUE(view_user(view, "Repl", "10.0.0.7") == NULL);
-    UNIT_TRUE(view_user(view, "repl", "11.0.0.7") == NULL);
+    UNIT_TRUE(view_user(view, "Repl", "10.0.0.7") == nullptr);
+    UNIT_TRUE(view_user(view, "repl", "11.0.0.7") == nullptr);
     UNIT_TRUE(view_account(view, "repl", "10.%") == &view->users[1]);
-    UNIT_TRUE(view_account(view, "repl", "%") == NULL);
+    UNIT_TRUE(view_account(view, "repl", "%") == nullptr);
     view_unref(view);
-    view_unref(NULL);
+    view_unref(nullptr);
 }
 
 static void too_many_tokens(void)
@@ -152,7 +152,7 @@ static void too_many_tokens(void)
     }
     struct rig rig;
     rig_open(&rig, FLAVOUR_MYSQL, 0);
-    UNIT_TRUE(strstr(answer(&rig, text), "more than") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "more than") != nullptr);
     rig_close(&rig);
     mem_free(text);
 }
@@ -165,14 +165,14 @@ static void the_loop_reads_short_texts(void)
     rig_open(&rig, FLAVOUR_MYSQL, SQL_ALL_ROLES);
     memset(text, ' ', LONG);
     memcpy(text, "SHOW STATUS", 11);
-    UNIT_TRUE(strstr(answer(&rig, text), "is longer than") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "is longer than") != nullptr);
     memcpy(text, "SELECT @@gtid_executed", 22);
     UNIT_STR(answer(&rig, text), "LOOP");
     memcpy(text, "CHECK ARCHIVED GTIDS ''", 23);
     UNIT_STR(answer(&rig, text), "LOOP");
     rig_close(&rig);
     rig_open(&rig, FLAVOUR_MYSQL, ROLE_REPLICA | ROLE_MONITOR | ROLE_GATE);
-    UNIT_TRUE(strstr(answer(&rig, text), "Access denied") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "Access denied") != nullptr);
     rig_close(&rig);
     mem_free(text);
 }
@@ -211,7 +211,7 @@ static void run_exactly(struct rig *rig, const char *text, size_t n)
     memcpy(copy, text, n);
     rig_clear(rig);
     enum sql_outcome outcome = sql_execute(&rig->session, copy, n, &rig->reply, &rig->statement);
-    UNIT_TRUE((outcome == SQL_LOOP) == (rig->statement != NULL));
+    UNIT_TRUE((outcome == SQL_LOOP) == (rig->statement != nullptr));
     if (!UNIT_TRUE(rig->reply.kind != REPLY_ERROR || !strstr(rig->reply.message, "geheim"))) {
         printf("# %.*s\n# %s\n", (int)n, text, rig->reply.message);
     }
@@ -265,21 +265,21 @@ static void deep_and_long_texts(void)
     rig_open(&rig, FLAVOUR_MYSQL, 0);
     memcpy(text, "SELECT ", 7);
     memset(text + 7, '(', n);
-    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != nullptr);
     memset(text + 7, '-', n);
     for (size_t i = 8; i < n; i += 2) {
         text[i] = ' ';
     }
-    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != nullptr);
     memset(text, 0, n);
     snprintf(text, n, "SHOW VARIABLES WHERE ");
     memset(text + 21, '(', 1000);
-    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "nested deeper") != nullptr);
     memset(text, 0, n);
     snprintf(text, n, "SHOW VARIABLES LIKE '");
     memset(text + 21, '%', 1000);
     text[1021] = '\'';
-    UNIT_TRUE(strstr(answer(&rig, text), "longer than 256") != NULL);
+    UNIT_TRUE(strstr(answer(&rig, text), "longer than 256") != nullptr);
     mem_free(text);
     char *huge = mem_new(SQL_TEXT_MAX + 2);
     memset(huge, ' ', SQL_TEXT_MAX + 1);
@@ -326,107 +326,109 @@ struct exchange {
     "version for the right syntax to use "
 
 static const struct exchange exchanges[] = {
-    {"SELECT UNIX_TIMESTAMP()", "UNIX_TIMESTAMP()|1795208715", NULL},
-    {"SHOW VARIABLES LIKE 'SERVER_ID'", "Variable_name,Value|server_id,4711", NULL},
+    {"SELECT UNIX_TIMESTAMP()", "UNIX_TIMESTAMP()|1795208715", nullptr},
+    {"SHOW VARIABLES LIKE 'SERVER_ID'", "Variable_name,Value|server_id,4711", nullptr},
     {"SHOW VARIABLES LIKE 'SERVER_UUID'", "Variable_name,Value|server_uuid," UUID,
      "Variable_name,Value"},
-    {"SELECT @@GLOBAL.SERVER_ID", "@@GLOBAL.SERVER_ID|4711", NULL},
+    {"SELECT @@GLOBAL.SERVER_ID", "@@GLOBAL.SERVER_ID|4711", nullptr},
     {"SELECT @@GLOBAL.SERVER_UUID", "@@GLOBAL.SERVER_UUID|" UUID,
      "1193 Unknown system variable 'SERVER_UUID'"},
     {"SELECT @@GLOBAL.GTID_MODE", "@@GLOBAL.GTID_MODE|ON",
      "1193 Unknown system variable 'GTID_MODE'"},
-    {"SELECT @source_binlog_checksum", "@source_binlog_checksum|~", NULL},
-    {"SET @master_heartbeat_period= 2000000000", "OK", NULL},
+    {"SELECT @source_binlog_checksum", "@source_binlog_checksum|~", nullptr},
+    {"SET @master_heartbeat_period= 2000000000", "OK", nullptr},
     {"SET @master_heartbeat_period = 3000000000, @source_heartbeat_period = 3000000000", "OK",
-     NULL},
-    {"SELECT @master_heartbeat_period", "@master_heartbeat_period|3000000000", NULL},
-    {"SET @master_binlog_checksum= @@global.binlog_checksum", "OK", NULL},
-    {"SELECT @master_binlog_checksum", "@master_binlog_checksum|CRC32", NULL},
+     nullptr},
+    {"SELECT @master_heartbeat_period", "@master_heartbeat_period|3000000000", nullptr},
+    {"SET @master_binlog_checksum= @@global.binlog_checksum", "OK", nullptr},
+    {"SELECT @master_binlog_checksum", "@master_binlog_checksum|CRC32", nullptr},
     {"SET @master_binlog_checksum = @@global.binlog_checksum, @source_binlog_checksum = "
      "@@global.binlog_checksum",
-     "OK", NULL},
-    {"SELECT @source_binlog_checksum", "@source_binlog_checksum|CRC32", NULL},
-    {"SET @slave_uuid= '" UUID "'", "OK", NULL},
-    {"SET @slave_uuid = '" UUID "', @replica_uuid = 'x'", "OK", NULL},
-    {"set @slave_uuid=uuid()", "OK", NULL},
-    {"select @slave_uuid", "@slave_uuid|5a5a5a5a-5a5a-4a5a-9a5a-5a5a5a5a5a5a", NULL},
+     "OK", nullptr},
+    {"SELECT @source_binlog_checksum", "@source_binlog_checksum|CRC32", nullptr},
+    {"SET @slave_uuid= '" UUID "'", "OK", nullptr},
+    {"SET @slave_uuid = '" UUID "', @replica_uuid = 'x'", "OK", nullptr},
+    {"set @slave_uuid=uuid()", "OK", nullptr},
+    {"select @slave_uuid", "@slave_uuid|5a5a5a5a-5a5a-4a5a-9a5a-5a5a5a5a5a5a", nullptr},
     {"SELECT @@global.rpl_semi_sync_source_enabled", "@@global.rpl_semi_sync_source_enabled|1",
-     NULL},
+     nullptr},
     {"SELECT @@global.rpl_semi_sync_master_enabled", "@@global.rpl_semi_sync_master_enabled|1",
-     NULL},
+     nullptr},
     {"SHOW VARIABLES LIKE 'rpl_semi_sync_master_enabled'",
-     "Variable_name,Value|rpl_semi_sync_master_enabled,ON", NULL},
-    {"SET @rpl_semi_sync_replica = 1, @rpl_semi_sync_slave = 1", "OK", NULL},
-    {"SET @rpl_semi_sync_slave= 1", "OK", NULL},
-    {"SET @mariadb_slave_capability=4", "OK", NULL},
-    {"SET @mariadb_slave_capability='4'", "OK", NULL},
+     "Variable_name,Value|rpl_semi_sync_master_enabled,ON", nullptr},
+    {"SET @rpl_semi_sync_replica = 1, @rpl_semi_sync_slave = 1", "OK", nullptr},
+    {"SET @rpl_semi_sync_slave= 1", "OK", nullptr},
+    {"SET @mariadb_slave_capability=4", "OK", nullptr},
+    {"SET @mariadb_slave_capability='4'", "OK", nullptr},
     {"SELECT @@GLOBAL.gtid_domain_id", "1193 Unknown system variable 'gtid_domain_id'",
      "@@GLOBAL.gtid_domain_id|0"},
-    {"SET @slave_connect_state='0-31-5'", "OK", NULL},
-    {"SET @slave_connect_state=''", "OK", NULL},
-    {"SELECT @slave_connect_state", "@slave_connect_state|", NULL},
-    {"SET @slave_gtid_strict_mode=0", "OK", NULL},
-    {"SET @slave_gtid_ignore_duplicates=0", "OK", NULL},
-    {"SET @slave_until_gtid='0-1-2'", "OK", NULL},
+    {"SET @slave_connect_state='0-31-5'", "OK", nullptr},
+    {"SET @slave_connect_state=''", "OK", nullptr},
+    {"SELECT @slave_connect_state", "@slave_connect_state|", nullptr},
+    {"SET @slave_gtid_strict_mode=0", "OK", nullptr},
+    {"SET @slave_gtid_ignore_duplicates=0", "OK", nullptr},
+    {"SET @slave_until_gtid='0-1-2'", "OK", nullptr},
     {"SET skip_replication=1", "1193 Unknown system variable 'skip_replication'", "OK"},
-    {"SELECT binlog_gtid_pos('mysql-bin.000001',1452)", "LOOP", NULL},
-    {"SELECT WAIT_FOR_EXECUTED_GTID_SET('" UUID ":1', 1)", "LOOP", NULL},
-    {"SELECT MASTER_GTID_WAIT(NULL)", "MASTER_GTID_WAIT(NULL)|~", NULL},
-    {"SET @x = WAIT_FOR_EXECUTED_GTID_SET('" UUID ":1', 1)", "LOOP", NULL},
-    {"SHOW VARIABLES LIKE 'holdfast_node_id'", "Variable_name,Value|holdfast_node_id,2", NULL},
+    {"SELECT binlog_gtid_pos('mysql-bin.000001',1452)", "LOOP", nullptr},
+    {"SELECT WAIT_FOR_EXECUTED_GTID_SET('" UUID ":1', 1)", "LOOP", nullptr},
+    {"SELECT MASTER_GTID_WAIT(NULL)", "MASTER_GTID_WAIT(NULL)|~", nullptr},
+    {"SET @x = WAIT_FOR_EXECUTED_GTID_SET('" UUID ":1', 1)", "LOOP", nullptr},
+    {"SHOW VARIABLES LIKE 'holdfast_node_id'", "Variable_name,Value|holdfast_node_id,2", nullptr},
     {"SET GLOBAL holdfast_max_connections = 5",
      "1227 Access denied; you need (at least one of) the CLUSTER_ADMIN privilege(s) for this operation",
-     NULL},
+     nullptr},
     {"SET GLOBAL holdfast_nosuch = 5",
-     "1193 Unknown system variable 'holdfast_nosuch'; SHOW SETTINGS lists those of Holdfast", NULL},
+     "1193 Unknown system variable 'holdfast_nosuch'; SHOW SETTINGS lists those of Holdfast",
+     nullptr},
     {"SET holdfast_max_connections = 5",
      "1229 Variable 'holdfast_max_connections' is a GLOBAL variable and should be set with SET GLOBAL",
-     NULL},
+     nullptr},
     {"SET @@session.holdfast_max_connections = 5",
      "1229 Variable 'holdfast_max_connections' is a GLOBAL variable and should be set with SET GLOBAL",
-     NULL},
+     nullptr},
     {"SET GLOBAL holdfast_node_id = 5", "1238 Variable 'holdfast_node_id' is a read only variable",
-     NULL},
+     nullptr},
     {"SELECT VERSION()", "VERSION()|9.7.4-holdfast", "VERSION()|10.11.19-MariaDB-holdfast"},
-    {"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", "OK", NULL},
-    {"select @@version_comment limit 1", "@@version_comment|Holdfast", NULL},
-    {"SELECT DATABASE()", "DATABASE()|~", NULL},
-    {"USE test", "OK", NULL},
-    {"SELECT DATABASE()", "DATABASE()|test", NULL},
-    {"select USER()", "USER()|repl@10.0.0.7", NULL},
-    {"select DATABASE(), USER() limit 1", "DATABASE(),USER()|test,repl@10.0.0.7", NULL},
+    {"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", "OK", nullptr},
+    {"select @@version_comment limit 1", "@@version_comment|Holdfast", nullptr},
+    {"SELECT DATABASE()", "DATABASE()|~", nullptr},
+    {"USE test", "OK", nullptr},
+    {"SELECT DATABASE()", "DATABASE()|test", nullptr},
+    {"select USER()", "USER()|repl@10.0.0.7", nullptr},
+    {"select DATABASE(), USER() limit 1", "DATABASE(),USER()|test,repl@10.0.0.7", nullptr},
     {"SELECT CURRENT_USER, CURRENT_USER(), CONNECTION_ID()",
-     "CURRENT_USER,CURRENT_USER(),CONNECTION_ID()|repl@%,repl@%,17", NULL},
-    {"SET NAMES utf8mb4", "OK", NULL},
-    {"set names 'binary'", "OK", NULL},
-    {"SET NAMES utf8 COLLATE utf8_bin", "OK", NULL},
-    {"SHOW WARNINGS", "Level,Code,Message", NULL},
-    {"SHOW WARNINGS LIMIT 10", "Level,Code,Message", NULL},
+     "CURRENT_USER,CURRENT_USER(),CONNECTION_ID()|repl@%,repl@%,17", nullptr},
+    {"SET NAMES utf8mb4", "OK", nullptr},
+    {"set names 'binary'", "OK", nullptr},
+    {"SET NAMES utf8 COLLATE utf8_bin", "OK", nullptr},
+    {"SHOW WARNINGS", "Level,Code,Message", nullptr},
+    {"SHOW WARNINGS LIMIT 10", "Level,Code,Message", nullptr},
     {"select @@character_set_client, @@character_set_connection, @@character_set_server, "
      "@@character_set_database limit 1",
      "@@character_set_client,@@character_set_connection,@@character_set_server,@@character_set_database|"
      "utf8mb4,utf8mb4,utf8mb4,utf8mb4",
-     NULL},
-    {"SET AUTOCOMMIT = 0", "OK", NULL},
-    {"COMMIT", "OK", NULL},
-    {"ROLLBACK;", "OK", NULL},
-    {"BEGIN", "OK", NULL},
-    {"START TRANSACTION READ ONLY", "OK", NULL},
-    {"SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "OK", NULL},
-    {"set net_write_timeout=3600", "OK", NULL},
-    {"set wait_timeout=9999999", "OK", NULL},
-    {"SET SESSION wait_timeout = 5, @@session.net_read_timeout = DEFAULT, @x := 'y'", "OK", NULL},
-    {"SET sql_mode='STRICT_TRANS_TABLES'", "OK", NULL},
-    {"/*!40101 SET NAMES utf8 */", "OK", NULL},
-    {"SELECT 1", "1|1", NULL},
-    {"select 'abc'", "abc|abc", NULL},
-    {"SELECT 1 + 1, 3-5 x, -7 AS y", "1 + 1,x,y|2,-2,-7", NULL},
-    {"SELECT NULL", "NULL|~", NULL},
-    {"SELECT 1 FROM DUAL", "1|1", NULL},
-    {"SELECT @@global.read_only read_only", "read_only|1", NULL},
-    {"SELECT @@global.read_only&@@global.innodb_read_only read_only", "read_only|1", NULL},
+     nullptr},
+    {"SET AUTOCOMMIT = 0", "OK", nullptr},
+    {"COMMIT", "OK", nullptr},
+    {"ROLLBACK;", "OK", nullptr},
+    {"BEGIN", "OK", nullptr},
+    {"START TRANSACTION READ ONLY", "OK", nullptr},
+    {"SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "OK", nullptr},
+    {"set net_write_timeout=3600", "OK", nullptr},
+    {"set wait_timeout=9999999", "OK", nullptr},
+    {"SET SESSION wait_timeout = 5, @@session.net_read_timeout = DEFAULT, @x := 'y'", "OK",
+     nullptr},
+    {"SET sql_mode='STRICT_TRANS_TABLES'", "OK", nullptr},
+    {"/*!40101 SET NAMES utf8 */", "OK", nullptr},
+    {"SELECT 1", "1|1", nullptr},
+    {"select 'abc'", "abc|abc", nullptr},
+    {"SELECT 1 + 1, 3-5 x, -7 AS y", "1 + 1,x,y|2,-2,-7", nullptr},
+    {"SELECT NULL", "NULL|~", nullptr},
+    {"SELECT 1 FROM DUAL", "1|1", nullptr},
+    {"SELECT @@global.read_only read_only", "read_only|1", nullptr},
+    {"SELECT @@global.read_only&@@global.innodb_read_only read_only", "read_only|1", nullptr},
     {"SELECT @@global.read_only|@@global.nope read_only", "1193 Unknown system variable 'nope'",
-     NULL},
+     nullptr},
     {"SELECT @@global.super_read_only 'a b'", "a b|1",
      "1193 Unknown system variable 'super_read_only'"},
     {"SELECT ifnull(@@global.report_host,''), @@global.master_info_repository = 'TABLE'",
@@ -438,52 +440,55 @@ static const struct exchange exchanges[] = {
      "4711,9.7.4-holdfast,ROW,1,1",
      "@@global.server_id,@@global.version,@@global.binlog_format,@@global.log_bin,@@global.log_slave_updates|"
      "4711,10.11.19-MariaDB-holdfast,ROW,1,1"},
-    {"show variables like 'maxscale%'", "Variable_name,Value", NULL},
+    {"show variables like 'maxscale%'", "Variable_name,Value", nullptr},
     {"SELECT page_size, compress_ops AS ops FROM information_schema.innodb_cmp", "page_size,ops",
-     NULL},
+     nullptr},
     {"SELECT 1 FROM INFORMATION_SCHEMA.TABLES WHERE TABLE_SCHEMA = 'information_schema' AND TABLE_NAME = 'PROCESSLIST'",
-     "1", NULL},
+     "1", nullptr},
     {"SELECT CONCAT('a', 1, 'b'), CONCAT('a', NULL) c, IF(0, 'x', 'y') i",
-     "CONCAT('a', 1, 'b'),c,i|a1b,~,y", NULL},
+     "CONCAT('a', 1, 'b'),c,i|a1b,~,y", nullptr},
     {"SELECT TIMEDIFF('2026-12-18 10:00:00', '2026-12-17 09:59:59') a, TIMEDIFF('01:00:00', '02:30:00') b, TIMEDIFF('x', 'y') c",
-     "a,b,c|24:00:01,-01:30:00,~", NULL},
-    {"SET STATEMENT max_statement_time = 5, sql_select_limit = 2 FOR SELECT 3", "3|3", NULL},
-    {"DO 1, @@nope", "1193 Unknown system variable 'nope'", NULL},
+     "a,b,c|24:00:01,-01:30:00,~", nullptr},
+    {"SET STATEMENT max_statement_time = 5, sql_select_limit = 2 FOR SELECT 3", "3|3", nullptr},
+    {"DO 1, @@nope", "1193 Unknown system variable 'nope'", nullptr},
     {"SHOW GLOBAL VARIABLES LIKE 'BINLOG_CHECKSUM'", "Variable_name,Value|binlog_checksum,CRC32",
-     NULL},
+     nullptr},
     {"SHOW VARIABLES LIKE 'BINLOG_ROW_METADATA'", "Variable_name,Value|binlog_row_metadata,MINIMAL",
-     NULL},
-    {"SHOW VARIABLES LIKE 'binlog_row_image'", "Variable_name,Value|binlog_row_image,FULL", NULL},
+     nullptr},
+    {"SHOW VARIABLES LIKE 'binlog_row_image'", "Variable_name,Value|binlog_row_image,FULL",
+     nullptr},
     {"SHOW VARIABLES WHERE Variable_name IN ('rpl_semi_sync_master_enabled','rpl_semi_sync_source_enabled')",
-     "Variable_name,Value|rpl_semi_sync_master_enabled,ON|rpl_semi_sync_source_enabled,ON", NULL},
+     "Variable_name,Value|rpl_semi_sync_master_enabled,ON|rpl_semi_sync_source_enabled,ON",
+     nullptr},
     {"SHOW VARIABLES WHERE `Variable_name` = 'server_id' OR variable_name='read_only' AND NOT Variable_name "
      "LIKE 's%'",
-     "Variable_name,Value|read_only,ON|server_id,4711", NULL},
+     "Variable_name,Value|read_only,ON|server_id,4711", nullptr},
     {"SHOW GLOBAL VARIABLES LIKE 'GTID_MODE'", "Variable_name,Value|gtid_mode,ON",
      "Variable_name,Value"},
     {"SELECT GTID_SUBTRACT('" UUID ":1-10','" UUID ":3-4')",
-     "GTID_SUBTRACT('" UUID ":1-10','" UUID ":3-4')|" UUID ":1-2:5-10", NULL},
-    {"SELECT GTID_SUBTRACT('x','') a", "1772 Malformed GTID set specification 'x'.", NULL},
-    {"SELECT GTID_SUBSET('" UUID ":2','" UUID ":1-4') a", "a|1", NULL},
+     "GTID_SUBTRACT('" UUID ":1-10','" UUID ":3-4')|" UUID ":1-2:5-10", nullptr},
+    {"SELECT GTID_SUBTRACT('x','') a", "1772 Malformed GTID set specification 'x'.", nullptr},
+    {"SELECT GTID_SUBSET('" UUID ":2','" UUID ":1-4') a", "a|1", nullptr},
     {"SELECT VERSION(1)", "1582 Incorrect parameter count in the call to native function 'VERSION'",
-     NULL},
-    {"SELECT NOW() n", "n|2026-11-20 21:05:15", NULL},
+     nullptr},
+    {"SELECT NOW() n", "n|2026-11-20 21:05:15", nullptr},
     {"SELECT @@GLOBAL.GTID_EXECUTED", "LOOP", "1193 Unknown system variable 'GTID_EXECUTED'"},
     {"SELECT @@global.gtid_purged", "LOOP", "1193 Unknown system variable 'gtid_purged'"},
     {"SELECT @@gtid_current_pos", "1193 Unknown system variable 'gtid_current_pos'", "LOOP"},
     {"show global variables like 'gtid_purged'", "LOOP", "Variable_name,Value"},
-    {"SHOW VARIABLES", "LOOP", NULL},
+    {"SHOW VARIABLES", "LOOP", nullptr},
     {"SET @x = @@gtid_executed", "LOOP", "1193 Unknown system variable 'gtid_executed'"},
-    {"SELECT @@nosuch", "1193 Unknown system variable 'nosuch'", NULL},
-    {"SET nosuch = 1", "1193 Unknown system variable 'nosuch'", NULL},
-    {"SET GLOBAL wait_timeout = 1", "1238 Variable 'wait_timeout' is a read only variable", NULL},
-    {"SET server_id = 1", "1238 Variable 'server_id' is a read only variable", NULL},
+    {"SELECT @@nosuch", "1193 Unknown system variable 'nosuch'", nullptr},
+    {"SET nosuch = 1", "1193 Unknown system variable 'nosuch'", nullptr},
+    {"SET GLOBAL wait_timeout = 1", "1238 Variable 'wait_timeout' is a read only variable",
+     nullptr},
+    {"SET server_id = 1", "1238 Variable 'server_id' is a read only variable", nullptr},
     {"SET @x = 5, @y", SYNTAX_MYSQL "near '' at line 1",
      "1064 You have an error in your SQL syntax; check the manual that corresponds to your MariaDB server "
      "version for the right syntax to use near '' at line 1"},
-    {"SELECT @x", "@x|y", NULL}, /* the broken SET has changed nothing */
-    {"", "1065 Query was empty", NULL},
-    {" /* */ ; ;", "1065 Query was empty", NULL},
+    {"SELECT @x", "@x|y", nullptr}, /* the broken SET has changed nothing */
+    {"", "1065 Query was empty", nullptr},
+    {" /* */ ; ;", "1065 Query was empty", nullptr},
 };
 
 static void clients_get_what_they_need(void)
@@ -548,7 +553,7 @@ static void jdbc_asks_for_many_at_once(void)
     UNIT_REQUIRE(rig.reply.kind == REPLY_ROWS);
     UNIT_UINT(table_columns(rig.reply.table), 19);
     UNIT_STR(table_name(rig.reply.table, 0), "auto_increment_increment");
-    UNIT_STR(table_cell(rig.reply.table, 0, 18, NULL), "28800");
+    UNIT_STR(table_cell(rig.reply.table, 0, 18, nullptr), "28800");
     rig_close(&rig);
 }
 
@@ -700,7 +705,7 @@ static void help_prints_the_table(void)
     run(&rig, "help 'cluster members'");
     UNIT_REQUIRE(rig.reply.kind == REPLY_ROWS);
     UNIT_UINT(table_rows(rig.reply.table), 1);
-    UNIT_STR(table_cell(rig.reply.table, 0, 0, NULL), "SHOW CLUSTER MEMBERS");
+    UNIT_STR(table_cell(rig.reply.table, 0, 0, nullptr), "SHOW CLUSTER MEMBERS");
     rig_close(&rig);
 }
 

@@ -27,7 +27,7 @@ static void tables_hold_rows(void)
     }
     table_begin_row(t);
     table_bytes(t, "x\0y", 3);
-    table_text(t, NULL);
+    table_text(t, nullptr);
     struct reply reply = {};
     reply_rows(&reply, t);
     size_t n;
@@ -36,16 +36,16 @@ static void tables_hold_rows(void)
     UNIT_UINT(table_columns(t), 2);
     UNIT_STR(table_cell(t, 42, 0, &n), "row 42");
     UNIT_UINT(n, 6);
-    UNIT_STR(table_cell(t, 42, 1, NULL), "42");
+    UNIT_STR(table_cell(t, 42, 1, nullptr), "42");
     UNIT_INT(table_type(t, 1), TABLE_NUMBER);
     UNIT_MEM(table_cell(t, 100, 0, &n), "x\0y", 3);
     UNIT_UINT(n, 3);
-    UNIT_TRUE(table_cell(t, 100, 1, NULL) == NULL);
+    UNIT_TRUE(table_cell(t, 100, 1, nullptr) == nullptr);
     reply_free(&reply);
-    UNIT_TRUE(reply.table == NULL);
+    UNIT_TRUE(reply.table == nullptr);
     reply_error(&reply, 1064, "42000", "%s", "x");
     UNIT_STR(reply.state, "42000");
-    table_free(NULL);
+    table_free(nullptr);
 }
 
 static void table_too_large_is_an_error(void)
@@ -61,7 +61,7 @@ static void table_too_large_is_an_error(void)
     struct reply reply = {};
     reply_rows(&reply, t);
     UNIT_INT(reply.kind, REPLY_ERROR);
-    UNIT_TRUE(reply.table == NULL);
+    UNIT_TRUE(reply.table == nullptr);
     mem_free(big);
 }
 
@@ -69,7 +69,7 @@ static void user_variables_are_bounded(void)
 {
     struct sql_vars *vars = sql_vars_new();
     char name[100], *big = mem_new(SQL_TEXT_MAX + 1);
-    UNIT_TRUE(sql_vars_get(vars, "a") == NULL);
+    UNIT_TRUE(sql_vars_get(vars, "a") == nullptr);
     UNIT_INT(sql_vars_set(vars, "a", "1"), 0);
     UNIT_INT(sql_vars_set(vars, "A", "2"), 0);
     UNIT_STR(sql_vars_get(vars, "a"), "2");
@@ -77,7 +77,7 @@ static void user_variables_are_bounded(void)
     UNIT_STR(sql_vars_get(vars, "a"), "2");
     for (unsigned i = 1; i < SQL_VARS_MAX; i++) {
         snprintf(name, sizeof name, "v%u", i);
-        UNIT_INT(sql_vars_set(vars, name, NULL), 0);
+        UNIT_INT(sql_vars_set(vars, name, nullptr), 0);
     }
     UNIT_INT(sql_vars_set(vars, "one too many", "x"), E_TOOBIG);
     memset(big, 'x', SQL_TEXT_MAX);
@@ -91,7 +91,7 @@ static void user_variables_are_bounded(void)
     UNIT_INT(sql_vars_set(vars, name, "x"), E_TOOBIG);
     mem_free(big);
     sql_vars_free(vars);
-    sql_vars_free(NULL);
+    sql_vars_free(nullptr);
 }
 
 /* ---- tokens ---- */
@@ -206,10 +206,10 @@ static void verdicts(void)
     UNIT_STR(text, "one voter, no redundancy; following db1:3306 is stopped");
     state.source.running = true;
     UNIT_TRUE(!verdict(&f, text, sizeof text));
-    UNIT_TRUE(strstr(text, "not following db1:3306: refused") != NULL);
+    UNIT_TRUE(strstr(text, "not following db1:3306: refused") != nullptr);
     status = (struct source_status){.phase = SOURCE_STREAMING, .address = "[fd00::1]:3306"};
     UNIT_TRUE(!verdict(&f, text, sizeof text));
-    UNIT_TRUE(strstr(text, "semi-sync is off") != NULL);
+    UNIT_TRUE(strstr(text, "semi-sync is off") != nullptr);
     status.semi_sync = true;
     UNIT_TRUE(!verdict(&f, text, sizeof text));
     UNIT_STR(text, "one voter, no redundancy");

@@ -48,7 +48,7 @@ static void long_data_is_text_whatever_its_type(void)
         for (size_t n = 0; n <= 9; n += 9) {
             struct statement_value value = {.type = types[i],
                                             .is_given = true,
-                                            .data = n ? (const uint8_t *)"123456789" : NULL,
+                                            .data = n ? (const uint8_t *)"123456789" : nullptr,
                                             .n = n};
             struct buf b;
             buf_init(&b, 64);
@@ -139,7 +139,7 @@ static void execute(struct client *c, uint32_t id, const char *const *values, si
 
 static void statements_run_prepared(void)
 {
-    static const char *const values[] = {"it's", NULL};
+    static const char *const values[] = {"it's", nullptr};
     struct client c;
     node_begin(FLAVOUR_MYSQL);
     node_serve();
@@ -166,11 +166,11 @@ static void statements_run_prepared(void)
 
     /* the unknown variable is only found when the statement runs */
     UNIT_UINT(prepare(&c, "SELECT @@no_such", 0), 2);
-    execute(&c, 2, NULL, 0, 1);
+    execute(&c, 2, nullptr, 0, 1);
     UNIT_UINT(error_of(0), 1193);
     UNIT_UINT(prepare(&c, "FROB ?", 0), 0);
     UNIT_UINT(error_of(0), 1064);
-    execute(&c, STATEMENT_LAST, NULL, 0, 1);
+    execute(&c, STATEMENT_LAST, nullptr, 0, 1);
     UNIT_UINT(error_of(0), 1243);
     send(&c, COM_STMT_RESET, "\x01\x00\x00\x00", 4, 1);
     UNIT_UINT(got[0].data[0], 0);

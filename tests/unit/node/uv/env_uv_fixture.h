@@ -47,7 +47,7 @@ static inline void begin(void)
     fds_before = fd_count();
     timed_out = false;
     env = env_uv_main(ENV_WARN);
-    UNIT_REQUIRE(env != NULL);
+    UNIT_REQUIRE(env != nullptr);
     env_timer_open(env, &watchdog, gave_up);
 }
 

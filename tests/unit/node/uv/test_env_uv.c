@@ -348,7 +348,7 @@ static void timers_stop_restart_and_close(void)
 {
     struct alarm stopped = {.count = 0}, closed = {.count = 0}, restarted = {.count = 0},
                  own = {.close = true};
-    struct env_timer never = {.impl = NULL};
+    struct env_timer never = {.impl = nullptr};
     begin();
     env_timer_open(env, &stopped.timer, alarm_fired);
     env_timer_open(env, &closed.timer, alarm_fired);
@@ -551,8 +551,9 @@ static void without_direct_io(void (*test)(const char *dir))
     char dir[200];
     snprintf(dir, sizeof dir, "%s/ramfs", unit_tmpdir());
     UNIT_INT(mkdir(dir, 0700), 0);
-    if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mount("none", dir, "ramfs", 0, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 ||
+        mount("none", dir, "ramfs", 0, nullptr) != 0) {
         rmdir(dir);
         UNIT_SKIP("may not mount");
     }
@@ -593,7 +594,7 @@ static void files_and_names(void)
     UNIT_INT(stat(dir, &st), 0);
     UNIT_UINT(st.st_mode & 0777, 0700);
     UNIT_INT(env_open(env, a, ENV_READ, &f, &em), E_NOTFOUND);
-    UNIT_TRUE(f == NULL && strstr(em.text, "cannot open ") == em.text &&
+    UNIT_TRUE(f == nullptr && strstr(em.text, "cannot open ") == em.text &&
               strstr(em.text, ": No such file or directory"));
     UNIT_INT(env_open(env, a, ENV_WRITE | ENV_CREATE, &f, &em), 0);
     UNIT_INT(env_pwrite(f, "hello", 5, 3, &em), 0);
@@ -657,7 +658,7 @@ static void clocks_and_random(void)
     begin();
     uint64_t t = env_now(env);
     UNIT_TRUE(env_now(env) >= t);
-    UNIT_TRUE(env_wall(env) / 1000000 - (uint64_t)time(NULL) + 2 < 4);
+    UNIT_TRUE(env_wall(env) / 1000000 - (uint64_t)time(nullptr) + 2 < 4);
     env_random(env, a, sizeof a);
     env_random(env, b, sizeof b);
     UNIT_TRUE(memcmp(a, b, sizeof a) != 0);
@@ -716,7 +717,7 @@ static void spin(struct env_msg *msg)
     while (env_now(env) < began + 25 * ENV_MS) {
     }
     longest_within = env_longest_turn(env);
-    msg->run = NULL;
+    msg->run = nullptr;
 }
 
 static void be_busy(void)
@@ -768,7 +769,7 @@ static void log_to(int reading, int writing)
     ssize_t n = read(reading, text, sizeof text - 1);
     CHECK(n > 0);
     text[n] = 0;
-    unsigned long lost = strtoul(text + 1, NULL, 10);
+    unsigned long lost = strtoul(text + 1, nullptr, 10);
     UNIT_TRUE(lost > 0 && lines + lost == 20000);
     UNIT_TRUE(strstr(text, "log lines lost") && strstr(text, "main: read again\n"));
 }
@@ -812,7 +813,7 @@ static void foreign_thread_is_caught(void)
 {
     char text[2000];
     UNIT_TRUE(caught(touch_foreign_timer, text, sizeof text) != 7);
-    UNIT_TRUE(strstr(text, "pthread_equal") != NULL);
+    UNIT_TRUE(strstr(text, "pthread_equal") != nullptr);
 }
 
 static int signals_seen;

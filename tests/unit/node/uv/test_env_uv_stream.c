@@ -43,14 +43,14 @@ struct side {
 
 static void side_enter(struct side *s)
 {
-    s->calls_after_close += s->stream == NULL;
+    s->calls_after_close += s->stream == nullptr;
     s->calls_inside += s->inside;
 }
 
 static void side_close(struct side *s)
 {
     env_stream_close(s->stream);
-    s->stream = NULL;
+    s->stream = nullptr;
 }
 
 static void side_leave(struct side *s, char where)
@@ -168,7 +168,7 @@ static void door_accepted(void *owner, struct env_socket *socket)
     d->peer = *env_socket_peer(socket);
     if (d->close_listener) {
         env_listener_close(d->listener);
-        d->listener = NULL;
+        d->listener = nullptr;
     }
     if (d->drop) {
         env_socket_close(socket);
@@ -188,7 +188,7 @@ static void door_open(struct door *d, const char *host)
     if (env_listen(env, &d->addr, door_accepted, d, &d->listener, &em) != 0) {
         fprintf(stderr, "%s\n", em.text);
     }
-    UNIT_REQUIRE(d->listener != NULL);
+    UNIT_REQUIRE(d->listener != nullptr);
     env_listener_addr(d->listener, &d->addr);
     UNIT_TRUE(d->addr.is_path || d->addr.port != 0);
 }
@@ -217,7 +217,7 @@ static void pair_open(struct door *d, struct side *client)
     run();
     UNIT_REQUIRE(client->connected);
     WAIT_FOR(d->server.stream);
-    UNIT_REQUIRE(d->server.stream != NULL);
+    UNIT_REQUIRE(d->server.stream != nullptr);
 }
 
 static void side_is_clean(const struct side *s)
@@ -319,7 +319,7 @@ static void listens_on_a_name(void)
     dial(&c, &d.addr);
     run();
     UNIT_UINT(d.accepted, 1);
-    UNIT_TRUE(d.listener == NULL);
+    UNIT_TRUE(d.listener == nullptr);
     UNIT_TRUE(c.connected);
     UNIT_INT(c.code, E_CLOSED);
     side_is_clean(&c);
@@ -452,10 +452,10 @@ static void close_inside_callbacks(void)
             d.server.echo = true;
             write_pattern(&c, 100000, 100000);
         }
-        WAIT_FOR(c.stream == NULL && (*place == 'e' ? d.server.got > 0 : d.server.closed));
+        WAIT_FOR(c.stream == nullptr && (*place == 'e' ? d.server.got > 0 : d.server.closed));
         run_for(5 * ENV_MS);
         UNIT_INT(c.closed, *place == 'e');
-        UNIT_TRUE(d.server.stream == NULL);
+        UNIT_TRUE(d.server.stream == nullptr);
         side_is_clean(&c);
         side_is_clean(&d.server);
         door_close(&d);
@@ -703,17 +703,17 @@ static void local_socket_file(void)
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);
     UNIT_INT(bind(fd, (struct sockaddr *)&un, sizeof un), 0);
     close(fd); /* the file stays, but nobody listens */
-    UNIT_INT(env_listen(env, &addr, door_accepted, NULL, &first, &em), 0);
+    UNIT_INT(env_listen(env, &addr, door_accepted, nullptr, &first, &em), 0);
     UNIT_INT(stat(addr.host, &st), 0);
     UNIT_UINT(st.st_mode & 07777, 0660);
-    UNIT_INT(env_listen(env, &addr, door_accepted, NULL, &second, &em), E_BUSY);
-    UNIT_TRUE(second == NULL);
+    UNIT_INT(env_listen(env, &addr, door_accepted, nullptr, &second, &em), E_BUSY);
+    UNIT_TRUE(second == nullptr);
     UNIT_INT(stat(addr.host, &st), 0);
     env_listener_close(first);
     UNIT_TRUE(stat(addr.host, &st) != 0);
     fd = open(addr.host, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     close(fd);
-    UNIT_INT(env_listen(env, &addr, door_accepted, NULL, &first, &em), E_EXISTS);
+    UNIT_INT(env_listen(env, &addr, door_accepted, nullptr, &first, &em), E_EXISTS);
     UNIT_INT(unlink(addr.host), 0);
     end();
 }
@@ -728,12 +728,12 @@ static void listen_fails_with_a_reason(void)
     char expect[400], where[300];
     begin();
     door_open(&d, "127.0.0.1");
-    UNIT_INT(env_listen(env, &d.addr, door_accepted, NULL, &second, &em), E_IO);
+    UNIT_INT(env_listen(env, &d.addr, door_accepted, nullptr, &second, &em), E_IO);
     env_addr_format(&d.addr, where, sizeof where);
     snprintf(expect, sizeof expect, "cannot listen on %s: Address already in use", where);
     UNIT_STR(em.text, expect);
-    UNIT_INT(env_listen(env, &odd, door_accepted, NULL, &second, &em), E_NOTFOUND);
-    UNIT_INT(env_listen(env, &not_ours, door_accepted, NULL, &second, &em), E_IO);
+    UNIT_INT(env_listen(env, &odd, door_accepted, nullptr, &second, &em), E_NOTFOUND);
+    UNIT_INT(env_listen(env, &not_ours, door_accepted, nullptr, &second, &em), E_IO);
     UNIT_STR(em.text, "cannot listen on 192.0.2.1:1: Cannot assign requested address");
     door_close(&d);
     end();
@@ -757,7 +757,7 @@ static void accepting_rests_without_descriptors(void)
     UNIT_TRUE(c.connected);
     UNIT_UINT(d.accepted, 0);
     UNIT_INT(setrlimit(RLIMIT_NOFILE, &limit), 0);
-    WAIT_FOR(d.server.stream != NULL);
+    WAIT_FOR(d.server.stream != nullptr);
     UNIT_UINT(d.accepted, 1);
     side_close(&c);
     WAIT_FOR(d.server.closed);

@@ -102,7 +102,7 @@ static void stop(struct sim_process *process, void *arg)
     rio_raft_io(node.rio)->close(rio_raft_io(node.rio), closed);
 }
 
-static const struct sim_program program = {start, stop, NULL};
+static const struct sim_program program = {start, stop, nullptr};
 
 static void failed(void *arg, const char *text)
 {
@@ -114,12 +114,12 @@ static void failed(void *arg, const char *text)
 static void begin(void)
 {
     sim = sim_new(unit_seed());
-    sim_on_failure(sim, failed, NULL);
+    sim_on_failure(sim, failed, nullptr);
     failures = 0;
     host = sim_host_new(sim, "a");
     sim_start(host, &program, &node);
     sim_run(sim, 100 * ENV_MS);
-    UNIT_REQUIRE(node.rio != NULL);
+    UNIT_REQUIRE(node.rio != nullptr);
 }
 
 static void end(void)
@@ -207,7 +207,7 @@ static void an_error_of_the_log_ends_the_node(void)
     on_node(append_two, 100 * ENV_MS);
     UNIT_UINT(node.called, 0);
     UNIT_TRUE(!sim_host_process(host));
-    UNIT_TRUE(strstr(sim_last_words(host), "write-ahead log") != NULL);
+    UNIT_TRUE(strstr(sim_last_words(host), "write-ahead log") != nullptr);
     end();
 }
 
@@ -303,13 +303,13 @@ static void hasten_now(struct node *n)
 static void store_gone(void *arg)
 {
     (void)arg;
-    store = NULL;
+    store = nullptr;
 }
 
 static void close_store(struct node *n)
 {
-    rio_set_store(n->rio, NULL);
-    store_close(store, store_gone, NULL);
+    rio_set_store(n->rio, nullptr);
+    store_close(store, store_gone, nullptr);
 }
 
 static void put_done(struct raft_io_snapshot_put *req, int status)
@@ -322,7 +322,7 @@ static void put_done(struct raft_io_snapshot_put *req, int status)
 static void open_store(struct node *n)
 {
     struct errmsg em;
-    UNIT_INT(store_open(n->env, "/d", NULL, &store, &em), 0);
+    UNIT_INT(store_open(n->env, "/d", nullptr, &store, &em), 0);
     rio_set_store(n->rio, store);
 }
 
@@ -444,7 +444,7 @@ static void snapshot_came(struct raft_io_snapshot_get *req, struct raft_snapshot
 {
     UNIT_TRUE(req == &get_request);
     UNIT_INT(status, 0);
-    UNIT_REQUIRE(s != NULL);
+    UNIT_REQUIRE(s != nullptr);
     UNIT_UINT(s->index, 10);
     snapshots++;
     raft_configuration_close(&s->configuration);
@@ -485,7 +485,7 @@ static void a_close_waits_for_the_snapshot(void)
 static void send_without_callback(struct node *n)
 {
     struct raft_message m = {.type = RAFT_TIMEOUT_NOW, .server_id = 2, .server_address = "b:1"};
-    UNIT_INT(rio_raft_io(n->rio)->send(rio_raft_io(n->rio), &request, &m, NULL), 0);
+    UNIT_INT(rio_raft_io(n->rio)->send(rio_raft_io(n->rio), &request, &m, nullptr), 0);
     memset(&request, 0xee, sizeof request); /* libraft may have freed its transfer request by now */
 }
 
@@ -556,7 +556,7 @@ static void receive_vote_as_standby(struct node *n)
 {
     role_seen = &role_at_vote;
     receive_vote(n);
-    role_seen = NULL;
+    role_seen = nullptr;
     UNIT_INT(n->core.raft.configuration.servers[1].role, RAFT_STANDBY);
 }
 
@@ -636,7 +636,7 @@ static void grant_vote_in_term_7(struct node *n)
     m.request_vote_result = (struct raft_request_vote_result){.term = 7, .vote_granted = true};
     UNIT_INT(io->set_term(io, 7), 0);
     UNIT_INT(io->set_vote(io, 2), 0);
-    UNIT_INT(io->send(io, &request, &m, NULL), 0);
+    UNIT_INT(io->send(io, &request, &m, nullptr), 0);
 }
 
 static bool something_was_sent(void *arg)
@@ -688,7 +688,7 @@ static void a_vote_leaves_when_it_is_stored(void)
     uint64_t loop_calls = sim_loop_file_calls(host);
     sim_slow_disk(host, 1000);
     on_node(grant_vote_in_term_7, ENV_MS);
-    UNIT_TRUE(sim_run_until(sim, something_was_sent, NULL, 30 * ENV_S));
+    UNIT_TRUE(sim_run_until(sim, something_was_sent, nullptr, 30 * ENV_S));
     UNIT_TRUE(node.last_sent.request_vote_result.vote_granted);
     UNIT_UINT(sim_loop_file_calls(host), loop_calls);
     sim_slow_disk(host, 1);

@@ -72,7 +72,7 @@ static void it_is_there_at_the_next_start(void)
     struct fix f;
     new_dir();
     fix_open(&f);
-    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == NULL);
+    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == nullptr);
     struct known_log rows[2] = {{.id = 2, .incarnation = 7, .held = 100, .term = 3},
                                 {.id = 3, .incarnation = 8, .held = 90, .term = 4}};
     known_logs_take(f.known_logs, rows, 2);
@@ -82,7 +82,7 @@ static void it_is_there_at_the_next_start(void)
     UNIT_UINT(held(f.known_logs, 2, 7), 100);
     UNIT_UINT(known_logs_of(f.known_logs, 3, 8)->term, 4);
     /* another data directory of this member */
-    UNIT_TRUE(known_logs_of(f.known_logs, 3, 7) == NULL);
+    UNIT_TRUE(known_logs_of(f.known_logs, 3, 7) == nullptr);
     fix_close(&f);
 }
 
@@ -114,7 +114,7 @@ static void less_is_no_news(void)
     fix_close(&f);
     fix_open(&f);
     UNIT_UINT(held(f.known_logs, 2, 9), 5);
-    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == NULL);
+    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == nullptr);
     fix_close(&f);
 }
 
@@ -147,7 +147,7 @@ static void what_is_damaged_is_not_used(void)
     fix_close(&f);
     damage(ENV_BLOCK + 40);
     fix_open(&f);
-    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == NULL);
+    UNIT_TRUE(known_logs_of(f.known_logs, 2, 7) == nullptr);
     learn(f.known_logs, 2, 7, 300, 3); /* the next write repairs the file */
     known_logs_store(f.known_logs);
     fix_close(&f);
@@ -218,7 +218,7 @@ struct sim_rounds {
 
 static struct known_logs *sim_open(const struct sim_life *life, struct env **writer)
 {
-    struct known_logs *m = NULL;
+    struct known_logs *m = nullptr;
     struct errmsg em = {""};
     UNIT_INT(env_make_dir(life->env, "/", "d", &em), 0);
     UNIT_INT(env_spawn(life->env, "writer", writer), 0);

@@ -41,7 +41,7 @@ static void begin_with(unsigned nodes, uint64_t seed, unsigned start)
         .nodes = nodes, .flavour = FLAVOUR_MYSQL, .calm = true, .memory = true};
     failures = 0;
     world_make(&w, seed, &options);
-    sim_on_failure(w.sim, failed, NULL);
+    sim_on_failure(w.sim, failed, nullptr);
     for (unsigned i = 0; i < start; i++) {
         world_node_start(&w, i);
     }
@@ -54,7 +54,7 @@ static void begin(uint64_t seed, unsigned start)
 
 static bool somebody_leads(struct world *world)
 {
-    return world_leader(world) != NULL;
+    return world_leader(world) != nullptr;
 }
 
 static struct world_node *lead(uint64_t seed)
@@ -63,7 +63,7 @@ static struct world_node *lead(uint64_t seed)
     UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
     world_run(&w, 2 * ENV_S);
     struct world_node *leader = world_leader(&w);
-    UNIT_REQUIRE(leader != NULL);
+    UNIT_REQUIRE(leader != nullptr);
     return leader;
 }
 
@@ -178,8 +178,8 @@ static void contradict(size_t i, size_t leader)
     world_run(&w, 10 * ENV_MS);
     UNIT_TRUE(!sim_host_process(w.node_hosts[i]));
     UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "contradicts the one committed here") !=
-              NULL);
-    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "this node stops") != NULL);
+              nullptr);
+    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "this node stops") != nullptr);
 }
 
 static void lead_is_moved(size_t asked, size_t to);
@@ -338,7 +338,7 @@ static bool ask(size_t asked, const char *statement)
     memset(&answer, 0, sizeof answer);
     answer.asked = asked;
     snprintf(w.move, sizeof w.move, "%s", statement);
-    admin_sim_watch(w.mover, answered, NULL);
+    admin_sim_watch(w.mover, answered, nullptr);
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, w.node_hosts[asked]);
     admin_sim_start(w.mover);
@@ -379,7 +379,7 @@ static void transfer_says_that_the_lead_did_not_move(void)
     size_t to = other(leader), from = leader->number;
     cut_off(from, to); /* no node has noticed yet */
     UNIT_TRUE(transfer(from, to));
-    UNIT_TRUE(strstr(answer.error, "the leader did not change") != NULL);
+    UNIT_TRUE(strstr(answer.error, "the leader did not change") != nullptr);
     UNIT_UINT(answer.leader, from + 1);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
@@ -392,11 +392,11 @@ static void transfer_to_who_is_not_there_is_refused(void)
     sim_crash(w.node_hosts[to], SIM_KILL);
     world_run(&w, 100 * ENV_MS);
     UNIT_TRUE(transfer((from + 2) % 3, to));
-    UNIT_TRUE(strstr(answer.error, "cannot lead now") != NULL);
+    UNIT_TRUE(strstr(answer.error, "cannot lead now") != nullptr);
     UNIT_TRUE(transfer(from, from));
-    UNIT_TRUE(strstr(answer.error, "is already the leader") != NULL);
+    UNIT_TRUE(strstr(answer.error, "is already the leader") != nullptr);
     UNIT_TRUE(transfer(from, 6));
-    UNIT_TRUE(strstr(answer.error, "cannot lead now") != NULL);
+    UNIT_TRUE(strstr(answer.error, "cannot lead now") != nullptr);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
 }
@@ -529,7 +529,7 @@ static void a_formed_cluster_admits_its_members_only(void)
     UNIT_INT(hello(&h, "is empty but cluster"), REFUSAL_EXISTS);
     h = good;
     UNIT_INT(hello(&h, ""), 0);
-    UNIT_TRUE(world_leader(&w) != NULL);
+    UNIT_TRUE(world_leader(&w) != nullptr);
     stranger_end();
 }
 
@@ -725,7 +725,7 @@ static void is_told_and_remembers(enum leaver who, const char *order, const char
         UNIT_TRUE(!starts(i, reason));
     }
     UNIT_TRUE(world_until(&w, one_is_gone, 5 * ENV_S));
-    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), reason) != NULL);
+    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), reason) != nullptr);
     UNIT_TRUE(!starts(i, remembered)); /* also while the others are running */
     for (size_t k = 0; k < 3; k++) {
         sim_crash(w.node_hosts[k], SIM_POWER);
@@ -793,12 +793,12 @@ static void its_own_log_is_believed_when_that_is_committed(void)
     }
     env_post(r.c->loop, &r.msg);
     world_run(&w, ENV_MS);
-    UNIT_REQUIRE(sim_host_process(w.node_hosts[i]) != NULL);
+    UNIT_REQUIRE(sim_host_process(w.node_hosts[i]) != nullptr);
     r.committed = true;
     env_post(r.c->loop, &r.msg);
     world_run(&w, 10 * ENV_MS);
     UNIT_TRUE(!sim_host_process(w.node_hosts[i]));
-    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "was removed from cluster") != NULL);
+    UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "was removed from cluster") != nullptr);
     UNIT_TRUE(!starts(i, "the node does not start: /data: node"));
     end();
 }
@@ -846,7 +846,8 @@ static bool remembers(enum refusal why, bool of_its_cluster)
     for (size_t n = 0; n < 3; n++) {
         sim_crash(w.node_hosts[n], SIM_KILL);
     }
-    w.nodes[k].cluster = NULL; /* the process on this host is not a node of the simulated world */
+    w.nodes[k].cluster =
+        nullptr; /* the process on this host is not a node of the simulated world */
     world_run(&w, ENV_MS);
     puppet_start(puppet);
     UNIT_TRUE(!starts(i, text));
@@ -993,7 +994,7 @@ static void begin_replacing(uint64_t seed)
         world_make(&w, seed++, &options);
     } while (w.n_first != 3 && (world_free(&w), true));
     failures = 0;
-    sim_on_failure(w.sim, failed, NULL);
+    sim_on_failure(w.sim, failed, nullptr);
     for (unsigned i = 0; i < 3; i++) {
         world_node_start(&w, i);
     }
@@ -1012,7 +1013,7 @@ static void begin_replacing(uint64_t seed)
 
 static bool three_is_added(struct world *world)
 {
-    return cluster_server(world->nodes[1].cluster, 3) != NULL;
+    return cluster_server(world->nodes[1].cluster, 3) != nullptr;
 }
 
 /* The order is: remove, commit, add. Node 1 is cut off for a while, so the removal cannot be
@@ -1072,7 +1073,7 @@ static void a_replaced_directory_does_not_vote(void)
         world_node_start(&w, 2);
         UNIT_TRUE(!world_until(&w, the_first_leads, 10 * ENV_S));
         UNIT_TRUE(strstr(sim_last_words(w.node_hosts[2]), "was replaced: this data directory") !=
-                  NULL);
+                  nullptr);
         world_node_start(&w, 3);
         UNIT_TRUE(world_until(&w, leader_has_user, 5 * ENV_S));
         end();

@@ -331,7 +331,7 @@ static void pieces_come_back(void)
     UNIT_TRUE(q.ticket == 3 && q.status == PIECE_HERE && q.n == 5 && !memcmp(q.data, "bytes", 5));
     begin(); /* fewer bytes came than there was room for */
     uint8_t *to = message_piece_room(&frame, 4, 500);
-    UNIT_REQUIRE(to != NULL);
+    UNIT_REQUIRE(to != nullptr);
     memcpy(to, "other bytes", 11);
     message_piece_filled(&frame, 11);
     body = body_of(MESSAGE_PIECE);

@@ -57,7 +57,7 @@ static void stop(struct sim_process *process, void *arg)
 
 static bool leads_after_a_minute(const char *address)
 {
-    static const struct sim_program program = {start, stop, NULL};
+    static const struct sim_program program = {start, stop, nullptr};
     struct node n = {.address = address};
     struct sim *sim = sim_new(unit_seed());
     sim_start(sim_host_new(sim, "a"), &program, &n);

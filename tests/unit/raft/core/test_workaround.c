@@ -85,7 +85,7 @@ static void a_change_leaves_alone_and_when_it_is_on_disk_here(void)
     UNIT_UINT(entries_sent(entries + 1, 3, 11), 2);
     UNIT_UINT(entries_sent(entries + 1, 3, 14), 2);
     UNIT_UINT(entries_sent(entries, 1, 0), 1);
-    UNIT_UINT(entries_sent(NULL, 0, 0), 0);
+    UNIT_UINT(entries_sent(nullptr, 0, 0), 0);
 }
 
 /* ---- what this node answers as a follower ---- */
@@ -221,10 +221,10 @@ static void only_a_leader_holds(void)
 static struct raft_message append_with(uint64_t term, uint64_t prev, unsigned n)
 {
     struct raft_message m = append_of(term, prev, n);
-    m.append_entries.entries = n ? raft_calloc(n, sizeof *m.append_entries.entries) : NULL;
+    m.append_entries.entries = n ? raft_calloc(n, sizeof *m.append_entries.entries) : nullptr;
     for (unsigned i = 0; i < n; i++) {
         m.append_entries.entries[i] =
-            (struct raft_entry){.term = prev + 1 + i, .type = RAFT_COMMAND, .buf = {NULL, 0}};
+            (struct raft_entry){.term = prev + 1 + i, .type = RAFT_COMMAND, .buf = {nullptr, 0}};
     }
     return m;
 }
@@ -250,7 +250,7 @@ static void committed_entries_are_left_out(void)
     UNIT_UINT(m.append_entries.prev_log_index, 12);
     UNIT_UINT(m.append_entries.prev_log_term, 12);
     UNIT_UINT(m.append_entries.n_entries, 0);
-    UNIT_TRUE(m.append_entries.entries == NULL);
+    UNIT_TRUE(m.append_entries.entries == nullptr);
 }
 
 static uint64_t commit_heard(uint64_t prev, unsigned n, uint64_t leader_commit)

@@ -62,7 +62,7 @@ static bool send_frame(void *owner, uint64_t peer, struct buf *frame)
         return false;
     }
     r->sent++;
-    UNIT_INT(message_next(frame->data, frame->len, &kind, &body, &used, NULL), 1);
+    UNIT_INT(message_next(frame->data, frame->len, &kind, &body, &used, nullptr), 1);
     if (kind == MESSAGE_FETCH && UNIT_TRUE(r->n_waiting < WAITING_MAX)) {
         struct question *question = &r->waiting[r->n_waiting++];
         question->peer = peer;
@@ -90,7 +90,7 @@ static const struct buf *own_manifest(void *owner, uint64_t index)
 {
     (void)owner;
     (void)index;
-    return NULL;
+    return nullptr;
 }
 
 static void fetching(void *owner, uint64_t leader, uint64_t term)
@@ -126,10 +126,10 @@ static struct state *offered_state(const struct rig *r)
     static const char *const names[FILES] = {"mysql-bin.000001", "mysql-bin.000002"};
     struct state *s = state_new();
     for (size_t i = 0; i < FILES; i++) {
-        const struct buf *before = i ? &r->files[i - 1] : NULL;
+        const struct buf *before = i ? &r->files[i - 1] : nullptr;
         struct filelist *more = filelist_add(s->files, before ? before->len : 0,
                                              before ? crc32c_of(0, before->data, before->len) : 0,
-                                             1, names[i], NULL);
+                                             1, names[i], nullptr);
         filelist_unref(s->files);
         s->files = more;
     }
@@ -509,7 +509,7 @@ static void what_was_whole_and_is_cut_is_fetched(void)
     UNIT_REQUIRE(r.whole);
 
     struct state *older = state_new();
-    struct filelist *one = filelist_add(older->files, 0, 0, 1, "mysql-bin.000001", NULL);
+    struct filelist *one = filelist_add(older->files, 0, 0, 1, "mysql-bin.000001", nullptr);
     filelist_unref(older->files);
     older->files = one;
     older->index = INDEX - 1;
@@ -545,7 +545,7 @@ static void what_was_whole_and_is_cut_is_fetched(void)
 static void has_part_of_first(struct rig *r, size_t size)
 {
     struct state *here = r->here;
-    struct filelist *one = filelist_add(here->files, 0, 0, 1, "mysql-bin.000001", NULL);
+    struct filelist *one = filelist_add(here->files, 0, 0, 1, "mysql-bin.000001", nullptr);
     filelist_unref(here->files);
     here->files = one;
     here->index = INDEX - 2;
@@ -600,7 +600,7 @@ static void a_newer_manifest_is_requested_at_once(void)
     offer_of(&r, INDEX - 1);
     offer(&r);
     struct question question = take_question(&r);
-    come(&r, LEADER, question.q.ticket, PIECE_GONE, NULL, 0);
+    come(&r, LEADER, question.q.ticket, PIECE_GONE, nullptr, 0);
     UNIT_TRUE(r.n_waiting == 1 && r.waiting[0].q.manifest == INDEX);
     rig_close(&r);
 }
@@ -658,7 +658,7 @@ static void answer_what_is_there(struct rig *r, const struct question *question)
     if (question->q.offset + question->q.n <= bytes_of(r, &question->q)->len) {
         answer_rightly(r, question);
     } else {
-        come(r, question->peer, question->q.ticket, PIECE_LATER, NULL, 0);
+        come(r, question->peer, question->q.ticket, PIECE_LATER, nullptr, 0);
     }
 }
 
@@ -726,7 +726,7 @@ static void a_rate_keeps_no_newer_offer_waiting(void)
             answer_rightly(&r, &question);
             offer_of(&r, INDEX + 1);
         } else {
-            come(&r, question.peer, question.q.ticket, PIECE_LATER, NULL, 0);
+            come(&r, question.peer, question.q.ticket, PIECE_LATER, nullptr, 0);
         }
     }
     UNIT_TRUE(taken);
@@ -760,7 +760,7 @@ static uint64_t ms_with(const char *rate)
 
 static void where_no_rate_is_set_a_fifth_of_what_goes_is_left(void)
 {
-    uint64_t paced = ms_with(NULL), all = ms_with("1099511627776");
+    uint64_t paced = ms_with(nullptr), all = ms_with("1099511627776");
     printf("# %llu ms, %llu as fast as it goes\n", (unsigned long long)paced,
            (unsigned long long)all);
     /* Files are fetched at four fifths of the possible rate. But that rate is measured at full

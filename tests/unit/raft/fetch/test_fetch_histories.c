@@ -118,7 +118,7 @@ static void take_list(struct state *s, struct filelist *files)
 
 static void begin_file(struct rig *r, struct state *s)
 {
-    const struct file *last = r->n_files ? newest_file(r) : NULL;
+    const struct file *last = r->n_files ? newest_file(r) : nullptr;
     struct file *file = &r->files[r->n_files++];
     size_t size = last ? last->committed.n : 0;
     uint32_t sum = last ? crc32c_of(0, last->committed.data, size) : 0;
@@ -127,7 +127,7 @@ static void begin_file(struct rig *r, struct state *s)
     /* the files of the next source may have the same names */
     bool from_one = last && file->era > last->era && below(r, 2);
     snprintf(file->name, sizeof file->name, "mysql-bin.%06zu", from_one ? 1 : r->n_files);
-    take_list(s, filelist_add(s->files, size, sum, file->era, file->name, NULL));
+    take_list(s, filelist_add(s->files, size, sum, file->era, file->name, nullptr));
 }
 
 static void purge_some(struct rig *r, struct state *s)
@@ -298,7 +298,7 @@ static bool send_frame(void *owner, uint64_t peer, struct buf *frame)
     if (r->n_waiting == WAITING_MAX || (!r->honest && !below(r, 20))) {
         return false;
     }
-    if (message_next(frame->data, frame->len, &kind, &body, &used, NULL) == 1 &&
+    if (message_next(frame->data, frame->len, &kind, &body, &used, nullptr) == 1 &&
         kind == MESSAGE_FETCH) {
         struct question *question = &r->waiting[r->n_waiting++];
         question->peer = peer;
@@ -326,7 +326,7 @@ static const struct buf *own_manifest(void *owner, uint64_t index)
 {
     (void)owner;
     (void)index;
-    return NULL;
+    return nullptr;
 }
 
 static void fetching(void *owner, uint64_t leader, uint64_t term)
@@ -391,7 +391,7 @@ static void answer_from(struct rig *r, const struct question *question, const st
 {
     const struct message_fetch *q = &question->q;
     if (q->offset + q->n > bytes->n) {
-        come(r, question, PIECE_LATER, NULL, 0);
+        come(r, question, PIECE_LATER, nullptr, 0);
         return;
     }
     uint8_t *piece = mem_dup(bytes->data + q->offset, q->n);
@@ -413,9 +413,9 @@ static void answer_one(struct rig *r)
         return;
     }
     if (fate < 4) {
-        come(r, &question, below(r, 2) ? PIECE_GONE : PIECE_LATER, NULL, 0);
+        come(r, &question, below(r, 2) ? PIECE_GONE : PIECE_LATER, nullptr, 0);
     } else if (!question.q.manifest && !file_at(r, m, question.q.era, question.q.name, &bytes)) {
-        come(r, &question, PIECE_GONE, NULL, 0);
+        come(r, &question, PIECE_GONE, nullptr, 0);
     } else {
         answer_from(r, &question, &bytes, fate < 10);
     }

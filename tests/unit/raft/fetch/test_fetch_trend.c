@@ -17,7 +17,7 @@ struct rig {
 static void begin_file(struct state *s)
 {
     snprintf(s->file.name, sizeof s->file.name, "mysql-bin.%06zu", filelist_count(s->files) + 1);
-    struct filelist *more = filelist_add(s->files, s->file.size, 0, 1, s->file.name, NULL);
+    struct filelist *more = filelist_add(s->files, s->file.size, 0, 1, s->file.name, nullptr);
     filelist_unref(s->files);
     s->files = more;
     s->file.era = 1;

@@ -151,7 +151,7 @@ static void another_list_is_refused(void)
     /* the node is still EMPTY, so its list may be corrected */
     UNIT_INT(node_open(3, 103, "d:1"), 0);
     UNIT_INT(tell(3, 1), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "initial_cluster") != NULL);
+    UNIT_TRUE(strstr(em.text, "initial_cluster") != nullptr);
     UNIT_INT(tell(2, 1), 0);
     UNIT_TRUE(!formation_step(&nodes[1]));
     UNIT_INT(nodes[1].phase, FORMATION_EMPTY);
@@ -166,7 +166,7 @@ static void an_empty_one_is_refused_by_a_formed_cluster(void)
     all_empty_agree();
     formation_formed(&nodes[1]);
     UNIT_INT(tell(1, 3), E_EXISTS);
-    UNIT_TRUE(strstr(em.text, "holdfast member replace 3") != NULL);
+    UNIT_TRUE(strstr(em.text, "holdfast member replace 3") != nullptr);
     UNIT_INT(nodes[3].phase, FORMATION_EMPTY);
     end();
 }
@@ -195,7 +195,7 @@ static void a_directory_lost_in_between_is_told(void)
     UNIT_INT(unlink(path), 0);
     UNIT_INT(node_open(3, 999, "c:1"), 0);
     UNIT_INT(tell(3, 1), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "lost its data directory") != NULL);
+    UNIT_TRUE(strstr(em.text, "lost its data directory") != nullptr);
     /* this message names node 3's old data directory, so node 3 does not prepare */
     UNIT_INT(tell(1, 3), 0);
     UNIT_INT(nodes[3].phase, FORMATION_EMPTY);
@@ -209,7 +209,7 @@ static void another_nodes_directory_is_refused(void)
     all_empty_agree();
     formation_close(&nodes[1]);
     UNIT_INT(node_open(1, 555, "c:1"), E_INVALID);
-    UNIT_TRUE(strstr(em.text, "Replace the member") != NULL);
+    UNIT_TRUE(strstr(em.text, "Replace the member") != nullptr);
     test_env_free(env);
     formation_close(&nodes[3]);
 }
@@ -222,14 +222,14 @@ static void damage_is_found(void)
     formation_close(&nodes[1]);
     snprintf(path, sizeof path, "%s/cluster", dirs[1]);
     FILE *file = fopen(path, "r+");
-    UNIT_REQUIRE(file != NULL);
+    UNIT_REQUIRE(file != nullptr);
     fseek(file, 13, SEEK_SET);
     int was = fgetc(file);
     fseek(file, 13, SEEK_SET);
     fputc(was ^ 1, file);
     fclose(file);
     UNIT_INT(node_open(1, 101, "c:1"), E_CORRUPT);
-    UNIT_TRUE(strstr(em.text, "replace the member") != NULL);
+    UNIT_TRUE(strstr(em.text, "replace the member") != nullptr);
     UNIT_INT(truncate(path, 3), 0);
     UNIT_INT(node_open(1, 101, "c:1"), E_CORRUPT);
     formation_close(&nodes[2]);

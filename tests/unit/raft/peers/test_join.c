@@ -36,7 +36,7 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     (void)process;
     (void)arg;
     memcpy(o.addresses, addresses, sizeof addresses);
-    t.join = join_open(&o, answered, NULL);
+    t.join = join_open(&o, answered, nullptr);
 }
 
 static void stop(struct sim_process *process, void *arg)
@@ -69,7 +69,7 @@ static void begin(enum join_verdict first, enum join_verdict second, uint64_t le
         puppet_start(t.members[i]);
     }
     t.host = sim_host_new(t.sim, "node5");
-    sim_start(t.host, &program, NULL);
+    sim_start(t.host, &program, nullptr);
 }
 
 static void end(void)

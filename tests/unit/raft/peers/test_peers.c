@@ -121,7 +121,7 @@ static void report(struct env_timer *timer)
 static void start(struct sim_process *process, struct env *env, void *arg)
 {
     struct side *s = arg;
-    struct peers_tls tls = {NULL, NULL};
+    struct peers_tls tls = {nullptr, nullptr};
     struct env_addr addr;
     struct errmsg em;
     *s = (struct side){.env = env, .process = process};
@@ -145,7 +145,7 @@ static void stop(struct sim_process *process, void *arg)
     peers_close(s->peers, peers_closed, s);
 }
 
-static const struct sim_program program = {start, stop, NULL};
+static const struct sim_program program = {start, stop, nullptr};
 
 /* ---- the world ---- */
 
@@ -159,7 +159,7 @@ static void failed(void *arg, const char *text)
 static void begin(enum puppet_manner manner, bool there)
 {
     sim = sim_new(unit_seed());
-    sim_on_failure(sim, failed, NULL);
+    sim_on_failure(sim, failed, nullptr);
     failures = 0;
     host_a = sim_host_new(sim, "a");
     host_b = sim_host_new(sim, "b");
@@ -346,7 +346,7 @@ static void a_process_that_ended_is_told_of(void)
     sim_run(sim, 10 * ENV_S);
     /* the owner is told again at each failed attempt to connect */
     UNIT_TRUE(side.gone >= 15 && side.gone <= 60);
-    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "refused") != NULL);
+    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "refused") != nullptr);
     end();
 }
 
@@ -355,7 +355,7 @@ static void silence_breaks_a_connection_off(void)
     begin(PUPPET_IS_SILENT, true);
     sim_run(sim, 1200 * ENV_MS); /* it must be admitted within a second */
     UNIT_TRUE(puppet->conns[0].closed);
-    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "timed out, no answer") != NULL);
+    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "timed out, no answer") != nullptr);
     end();
     begin(PUPPET_WELCOMES, true);
     sim_run(sim, 10 * ENV_S);
@@ -382,7 +382,7 @@ static void what_is_no_message_ends_the_connection(void)
     begin(PUPPET_BABBLES, true);
     sim_run(sim, 50 * ENV_MS);
     UNIT_TRUE(!is_up());
-    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "not Holdfast protocol") != NULL);
+    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "not Holdfast protocol") != nullptr);
     end();
     begin(PUPPET_REFUSES, true);
     sim_run(sim, 50 * ENV_MS);
@@ -394,7 +394,7 @@ static void what_is_no_message_ends_the_connection(void)
     puppet->id = 3; /* the node that answers is not the expected one */
     sim_run(sim, 50 * ENV_MS);
     UNIT_TRUE(!is_up());
-    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "another member answers") != NULL);
+    UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "another member answers") != nullptr);
     end();
     begin(PUPPET_WELCOMES, true);
     sim_run(sim, 20 * ENV_MS);

@@ -48,7 +48,7 @@ static int apply_with_note(struct state *s, struct buf *entry)
 
 static void a_note_takes_effect_with_its_entry(void)
 {
-    struct state *s = state_new(), *back = NULL;
+    struct state *s = state_new(), *back = nullptr;
     LOCAL_BUF(b, ENTRY_MAX);
     for (size_t length = 0; length < 8; length++) { /* each amount of padding */
         entry_put_setting(&b, "waive", "xxxxxxxx" + length);

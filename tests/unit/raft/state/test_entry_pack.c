@@ -184,7 +184,7 @@ static void the_state_is_the_same(void)
         UNIT_INT(rv, 0);
         UNIT_INT(effect.status, 0);
         UNIT_UINT(effect.events.n, BYTES);
-        UNIT_TRUE((effect.events.unpacked != NULL) == (i == 1));
+        UNIT_TRUE((effect.events.unpacked != nullptr) == (i == 1));
         buf_init(&sums[i], ENTRY_MAX);
         state_encode(s, &sums[i]);
         entry_events_free(&effect.events);

@@ -294,7 +294,7 @@ static void files_must_continue_the_history(void)
 static struct gtid_set *set_of(enum flavour flavour, const char *text)
 {
     struct gtid_set *set = gtid_set_new(flavour);
-    UNIT_INT(gtid_set_parse(set, text, strlen(text), NULL), 0);
+    UNIT_INT(gtid_set_parse(set, text, strlen(text), nullptr), 0);
     return set;
 }
 
@@ -313,7 +313,7 @@ static int begin_file(struct state *s, uint64_t era, const char *name, enum flav
 {
     struct entry_file f = {.era = era,
                            .origin = {.flavour = flavour, .server_id = (uint32_t)era},
-                           .before = before ? set_of(flavour, before) : NULL};
+                           .before = before ? set_of(flavour, before) : nullptr};
     struct state_effect e;
     struct buf b;
     snprintf(f.name, sizeof f.name, "%s", name);
@@ -334,7 +334,7 @@ static int commit(struct state *s, enum flavour flavour, const char *gtid)
     struct buf b, txns;
     uint8_t bytes[10] = {};
     if (gtid) {
-        UNIT_INT(gtid_parse(&txn.gtid, flavour, gtid, NULL), 0);
+        UNIT_INT(gtid_parse(&txn.gtid, flavour, gtid, nullptr), 0);
     }
     snprintf(e.name, sizeof e.name, "%s", s->file.name);
     buf_init(&txns, 1000);
@@ -348,7 +348,7 @@ static int commit(struct state *s, enum flavour flavour, const char *gtid)
 
 static void survives_the_manifest(struct state **s)
 {
-    struct state *again = NULL;
+    struct state *again = nullptr;
     struct buf m, m2;
     buf_init(&m, 1 << 20);
     buf_init(&m2, 1 << 20);
@@ -381,7 +381,7 @@ static void a_new_era_continues_what_is_held(void)
     UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MYSQL, A ":1-14"), E_CONTRADICTION);
     UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MYSQL, A ":1-11," B ":1"), E_CONTRADICTION);
     /* the head does not say which transactions come before it */
-    UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MYSQL, NULL), E_CONTRADICTION);
+    UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MYSQL, nullptr), E_CONTRADICTION);
     UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MARIADB, "0-1-1"), E_CONTRADICTION);
     UNIT_UINT(s->n_eras, 1);
     UNIT_INT(begin_file(s, 2, "new.000007", FLAVOUR_MYSQL, A ":1-11"), 0);
@@ -532,7 +532,7 @@ static void transactions_without_a_gtid_are_remembered(void)
     UNIT_INT(begin_file(s, 1, "b.000001", FLAVOUR_MYSQL, ""), 0);
     UNIT_INT(commit(s, FLAVOUR_MYSQL, A ":1"), 0);
     UNIT_TRUE(!s->anonymous && !s->anonymous_before);
-    UNIT_INT(commit(s, FLAVOUR_MYSQL, NULL), 0);
+    UNIT_INT(commit(s, FLAVOUR_MYSQL, nullptr), 0);
     UNIT_TRUE(s->anonymous && !s->anonymous_before);
     UNIT_INT(begin_file(s, 1, "b.000002", FLAVOUR_MYSQL, A ":1"), 0);
     UNIT_TRUE(!s->anonymous && s->anonymous_before);
@@ -565,7 +565,7 @@ static void accounts_source_and_settings(struct state *s)
     UNIT_UINT(s->n_users, 1);
     UNIT_UINT(state_user(s, "repl", "%")->roles, ROLE_REPLICA | ROLE_ADMIN);
     UNIT_TRUE(account_secret_matches(&state_user(s, "repl", "%")->secret, "secret", 6));
-    UNIT_TRUE(state_user(s, "Repl", "%") == NULL);
+    UNIT_TRUE(state_user(s, "Repl", "%") == nullptr);
     buf_init(&b, ENTRY_MAX);
     entry_put_source(&b, &source);
     UNIT_INT(apply(s, &b, &e), 0);
@@ -577,7 +577,7 @@ static void accounts_source_and_settings(struct state *s)
     entry_put_setting(&b, "a", "2");
     UNIT_INT(apply(s, &b, &e), 0);
     UNIT_STR(state_setting(s, "a"), "2");
-    UNIT_TRUE(state_setting(s, "b") == NULL);
+    UNIT_TRUE(state_setting(s, "b") == nullptr);
 }
 
 /* Encrypted passwords stay encrypted in entries and in the manifest. A manifest from before
@@ -585,7 +585,7 @@ static void accounts_source_and_settings(struct state *s)
 static void passwords_stay_encrypted(void)
 {
     static const uint8_t nonce[SEAL_NONCE] = "nonce", secret[SEAL_KEY] = "secret";
-    struct state *s = state_new(), *again = NULL;
+    struct state *s = state_new(), *again = nullptr;
     struct source_settings source = {.host = "db1", .port = 3306, .password = "geheim"};
     struct entry_user u = {.account = {.name = "repl", .roles = ROLE_REPLICA, .locked = true}};
     struct seal_key key, none = {};
@@ -610,7 +610,7 @@ static void passwords_stay_encrypted(void)
         state_encode(s, &m);
         struct cur c = cur_of(m.data, m.len);
         UNIT_REQUIRE(state_decode(&c, &again) == 0);
-        UNIT_INT(memmem(m.data, m.len, "geheim", 6) != NULL, !sealed);
+        UNIT_INT(memmem(m.data, m.len, "geheim", 6) != nullptr, !sealed);
         struct account_secret opened = state_user(again, "repl", "%")->secret;
         account_secret_open(&opened, &key);
         UNIT_TRUE(account_secret_matches(&opened, "geheim", 6) &&
@@ -643,7 +643,7 @@ static const char *stored_address(const struct state *s, uint64_t id, uint64_t i
 
 static void a_record_replaces_the_one_with_its_key(void)
 {
-    struct state *s = state_new(), *again = NULL;
+    struct state *s = state_new(), *again = nullptr;
     struct record_fence fence = {2, "c", 1000, UINT64_MAX, "its timeout\nwas 1", "", "r"};
     LOCAL_BUF(manifest, 1 << 20);
     LOCAL_BUF(text, 1000);
@@ -687,7 +687,7 @@ static void a_damaged_record_is_refused(void)
 
 static void manifest_holds_everything(void)
 {
-    struct state *s = state_new(), *again = NULL;
+    struct state *s = state_new(), *again = nullptr;
     struct state_effect e;
     struct buf b, m, m2;
     accounts_source_and_settings(s);
@@ -705,13 +705,13 @@ static void manifest_holds_everything(void)
     UNIT_MEM(m2.data, m.data, m.len);
     UNIT_TRUE(account_secret_matches(&state_user(again, "repl", "%")->secret, "secret", 6));
     for (size_t cut = 0; cut < m.len; cut++) { /* a manifest that was cut is refused */
-        struct state *none = NULL;
+        struct state *none = nullptr;
         c = cur_of(m.data, cut);
         UNIT_TRUE(state_decode(&c, &none) < 0);
     }
     uint8_t newer = m.data[0];
     m.data[0] = 99;
-    struct state *none = NULL;
+    struct state *none = nullptr;
     c = cur_of(m.data, m.len);
     UNIT_INT(state_decode(&c, &none), E_VERSION);
     m.data[0] = newer;
@@ -745,7 +745,7 @@ static void files_are_purged(void)
     for (unsigned i = 0; i < 6; i++) {
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06u", 1 + i % 3);
-        UNIT_INT(begin_file(s, 1 + i / 3, name, FLAVOUR_MYSQL, i == 3 ? "" : NULL), 0);
+        UNIT_INT(begin_file(s, 1 + i / 3, name, FLAVOUR_MYSQL, i == 3 ? "" : nullptr), 0);
         if (i < 3) {
             put_events(&b, name, 4, 100 + i, 104 + i, 1 + i);
             UNIT_INT(apply(s, &b, &e), 0);
@@ -771,7 +771,7 @@ static void files_are_purged(void)
     UNIT_UINT(s->n_eras, 1);
     UNIT_UINT(state_era(s)->id, 2);
     UNIT_STR(state_file(s)->name, "mysql-bin.000003");
-    UNIT_INT(filelist_before(s->files, 0, &before, NULL), 0);
+    UNIT_INT(filelist_before(s->files, 0, &before, nullptr), 0);
     UNIT_UINT(gtid_set_count(before), 3);
     gtid_set_free(before);
     buf_init(&bytes, 1 << 20);
@@ -827,7 +827,7 @@ static void the_archive_decides_what_a_purge_does(void)
     for (unsigned i = 1; i <= 9; i++) {
         char name[32];
         snprintf(name, sizeof name, "mysql-bin.%06u", i);
-        UNIT_INT(begin_file(s, 1, name, FLAVOUR_MYSQL, NULL), 0);
+        UNIT_INT(begin_file(s, 1, name, FLAVOUR_MYSQL, nullptr), 0);
     }
     set_archive(s, "file:///a", 2, 4); /* file 1 has expired there, but is still on the nodes */
     check_places(s, "lllllllll");
@@ -866,7 +866,7 @@ static void users_can_be_dropped(void)
     buf_init(&b, ENTRY_MAX);
     entry_put_users(&b, &u, 1);
     UNIT_INT(apply(s, &b, &e), 0);
-    UNIT_TRUE(state_user(s, "repl", "%") == NULL);
+    UNIT_TRUE(state_user(s, "repl", "%") == nullptr);
     UNIT_UINT(s->n_users, 0);
     state_free(s);
 }
@@ -898,7 +898,7 @@ static void alarms_begin_end_and_are_read(void)
     struct buf m;
     alarm_entry(s, ALARM_BEGIN, 0, 1000, 0);
     UNIT_REQUIRE(s->n_alarms == 1 && state_alarm_open(s, ALARM_LOSS_WINDOW));
-    UNIT_TRUE(state_alarm_open(s, ALARM_OTHER_CLIENT) == NULL);
+    UNIT_TRUE(state_alarm_open(s, ALARM_OTHER_CLIENT) == nullptr);
     alarm_entry(s, ALARM_BEGIN, 0, 2000, 0); /* another leader has noticed the same */
     UNIT_UINT(s->n_alarms, 1);
     UNIT_UINT(s->alarms[0].id, 1);
@@ -911,7 +911,7 @@ static void alarms_begin_end_and_are_read(void)
     UNIT_STR(state_alarm(s, 1)->from, "u:1-5");
     UNIT_STR(state_alarm(s, 1)->to, "u:1-9");
     UNIT_STR(state_alarm(s, 1)->text, "over");
-    UNIT_TRUE(state_alarm_open(s, ALARM_LOSS_WINDOW) == NULL);
+    UNIT_TRUE(state_alarm_open(s, ALARM_LOSS_WINDOW) == nullptr);
     alarm_entry(s, ALARM_ACKNOWLEDGE, 1, 0, 0);
     UNIT_TRUE(state_alarm(s, 1)->acknowledged);
     alarm_entry(s, ALARM_ACKNOWLEDGE, 7, 0, E_CONTRADICTION);
@@ -1006,7 +1006,7 @@ static void replayed_gtids_are_noted_until_a_higher_one_comes(void)
     struct state_effect e;
     UNIT_INT(begin_file(s, 1, "old.000001", FLAVOUR_MARIADB, "0-1-8"), 0);
     UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-9"), 0);
-    UNIT_TRUE(s->peaks == NULL);
+    UNIT_TRUE(s->peaks == nullptr);
     UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-3"), 0);
     UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-1-9"), 0);
     UNIT_INT(commit(s, FLAVOUR_MARIADB, "7-1-50"), 0);
@@ -1020,7 +1020,7 @@ static void replayed_gtids_are_noted_until_a_higher_one_comes(void)
     UNIT_INT(commit(s, FLAVOUR_MARIADB, "0-2-11"), 0);
     UNIT_TRUE(is_set(s->peaks, "0-2-12") && is_set(s->executed, "0-1-10,0-2-11,7-1-50"));
     UNIT_INT(put_away(s, "before", &e), 0);
-    UNIT_TRUE(s->peaks == NULL);
+    UNIT_TRUE(s->peaks == nullptr);
     state_free(s);
 }
 
@@ -1079,7 +1079,7 @@ static void gtids_that_no_file_shows_are_held(void)
 
 static struct state *read_again(struct state *s)
 {
-    struct state *again = NULL;
+    struct state *again = nullptr;
     struct buf b;
     buf_init(&b, 1 << 20);
     state_encode(s, &b);
@@ -1101,7 +1101,7 @@ static void a_history_is_put_away(void)
     UNIT_INT(put_away(s, "kept", &e), 0);
     UNIT_TRUE(e.status == E_CONTRADICTION && !e.reset); /* there are no files */
     UNIT_UINT(state_next_era(s), 1);
-    UNIT_INT(begin_file(s, 1, "mysql-bin.000001", FLAVOUR_MYSQL, NULL), 0);
+    UNIT_INT(begin_file(s, 1, "mysql-bin.000001", FLAVOUR_MYSQL, nullptr), 0);
     UNIT_INT(begin_file(s, 2, "mysql-bin.000001", FLAVOUR_MYSQL, ""), 0);
     put_events(&b, "mysql-bin.000001", 4, 100, 104, 1);
     b.data[ENTRY_HEAD] = 2; /* the era in this entry */
@@ -1126,9 +1126,9 @@ static void a_history_is_put_away(void)
         UNIT_UINT(state_next_era(s), 3);
         s = read_again(s);
     }
-    UNIT_INT(begin_file(s, 2, "mysql-bin.000001", FLAVOUR_MARIADB, NULL), E_CONTRADICTION);
+    UNIT_INT(begin_file(s, 2, "mysql-bin.000001", FLAVOUR_MARIADB, nullptr), E_CONTRADICTION);
     /* even with a source of the other flavour */
-    UNIT_INT(begin_file(s, 3, "mysql-bin.000001", FLAVOUR_MARIADB, NULL), 0);
+    UNIT_INT(begin_file(s, 3, "mysql-bin.000001", FLAVOUR_MARIADB, nullptr), 0);
     UNIT_UINT(state_next_era(s), 4);
     UNIT_UINT(filelist_count(s->files), 1);
     state_free(s);
@@ -1226,7 +1226,7 @@ static void transitions_are_enforced(void)
     UNIT_INT(send_event(s, 7, ON_REFUSED), E_CONTRADICTION);
     snprintf(s->source.host, sizeof s->source.host, "db7");
     struct entry_source_change begin = {SOURCE_CHANGE_BEGIN, {.number = 1, .to_id = 8}};
-    UNIT_TRUE(source_change_obstacle(s, &begin) != NULL);
+    UNIT_TRUE(source_change_obstacle(s, &begin) != nullptr);
     UNIT_INT(servers_status(s, 8).state, STATE_DEPOSED);
     UNIT_INT(send_event(s, 8, ON_START), 0);
     UNIT_INT(servers_status(s, 8).state, STATE_REJOINING);

@@ -172,8 +172,8 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
     struct rng *rng = sim_rng(rig->sim);
     struct wal *wal;
     struct wal_found found;
-    (void)env_mkdir(env, "/d", NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     rig->open_rv = wal_open(env, "/d", &wal, &found, &rig->open_em);
     if (sim_process_is_ghost(process)) {
         if (!rig->open_rv) {
@@ -237,7 +237,7 @@ static struct rig *rig_new(uint64_t seed)
 {
     struct rig *rig = mem_new(sizeof *rig);
     rig->sim = sim_new(seed);
-    sim_on_failure(rig->sim, sim_failure, NULL);
+    sim_on_failure(rig->sim, sim_failure, nullptr);
     rig->host = sim_host_new(rig->sim, "a");
     rig->term = 1;
     rig->steps = 60;
@@ -332,7 +332,7 @@ static void finds_damage(void)
         rig->steps = 0;
         rig_run(rig);
         found += rig->open_rv == E_CORRUPT &&
-                 strstr(rig->open_em.text, "wal-0000000000000001") != NULL;
+                 strstr(rig->open_em.text, "wal-0000000000000001") != nullptr;
         rig_free(rig);
     }
     UNIT_UINT(found, 20);
@@ -369,10 +369,10 @@ struct ballots {
 static void ballots_start(struct sim_process *process, struct env *env, void *arg)
 {
     struct ballots *b = arg;
-    struct vote *vote = NULL;
+    struct vote *vote = nullptr;
     struct errmsg em = {""};
-    (void)env_mkdir(env, "/d", NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     int rv = vote_open(env, "/d", &vote, &em);
     bool ghost = sim_process_is_ghost(process);
     if (!ghost && rv) {
@@ -426,7 +426,7 @@ static void vote_survives_crashes(void)
 {
     for (uint64_t seed = unit_seed(); seed < unit_seed() + 60; seed++) {
         struct ballots b = {.sim = sim_new(seed), .steps = 20};
-        sim_on_failure(b.sim, sim_failure, NULL);
+        sim_on_failure(b.sim, sim_failure, nullptr);
         b.host = sim_host_new(b.sim, "a");
         for (unsigned i = 0; i < 10; i++) {
             sim_crash_after(b.host, rng_between(sim_rng(b.sim), 1, 40), SIM_POWER);

@@ -37,8 +37,8 @@ static void stage_start(struct sim_process *process, struct env *env, void *arg)
 {
     struct stage *stage = arg;
     (void)process;
-    (void)env_mkdir(env, "/d", NULL);
-    (void)env_sync_dir(env, "/", NULL);
+    (void)env_mkdir(env, "/d", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
     stage->body(env, stage->host);
     stage->over = true;
     sim_stop(stage->host);
@@ -58,7 +58,7 @@ static bool stage_over(void *arg)
 
 static void run(void (*body)(struct env *, struct sim_host *))
 {
-    static const struct sim_program program = {stage_start, stage_stop, NULL};
+    static const struct sim_program program = {stage_start, stage_stop, nullptr};
     struct stage stage = {.sim = sim_new(unit_seed()), .body = body};
     stage.host = sim_host_new(stage.sim, "a");
     sim_start(stage.host, &program, &stage);
@@ -212,8 +212,8 @@ static void overwrite(struct env *env, uint64_t from, uint64_t to, uint8_t value
     LOCAL_FILE(file);
     LOCAL_BUF(b, WAL_SEGMENT);
     memset(buf_extend(&b, to - from), value, to - from);
-    UNIT_REQUIRE(env_open(env, SEGMENT, ENV_WRITE, &file, NULL) == 0);
-    UNIT_INT(env_pwrite(file, b.data, b.len, from, NULL), 0);
+    UNIT_REQUIRE(env_open(env, SEGMENT, ENV_WRITE, &file, nullptr) == 0);
+    UNIT_INT(env_pwrite(file, b.data, b.len, from, nullptr), 0);
 }
 
 static uint64_t sector_of(const struct record_place *record)
@@ -426,7 +426,7 @@ static void no_room_ahead(struct env *env, struct sim_host *host)
     sim_fail_call(host, SIM_WRITE, 3, E_NOSPACE, true);
     wal_spare_run(&spare);
     UNIT_INT(spare.rv, E_NOSPACE);
-    UNIT_TRUE(strstr(spare.em.text, spare.path) != NULL);
+    UNIT_TRUE(strstr(spare.em.text, spare.path) != nullptr);
     wal_spare_take(wal, &spare);
     UNIT_UINT(files_in(host, "spare-"), 0);
     UNIT_TRUE(!wal_spare_begin(wal, &spare));

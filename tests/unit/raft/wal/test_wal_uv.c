@@ -78,7 +78,7 @@ static void in(const char *parent)
     char *dir = mem_printf("%s/test_wal_uv.XXXXXX", parent);
     struct vote *vote;
     struct errmsg em = {""};
-    UNIT_REQUIRE(mkdtemp(dir) != NULL);
+    UNIT_REQUIRE(mkdtemp(dir) != nullptr);
     begin();
     write_log(env, dir);
     read_log(env, dir);
