@@ -299,8 +299,7 @@ static void put_used_names(struct run *r, const struct server *s, const struct c
 static bool has_address_with_shared_account(struct run *r, const struct server *s)
 {
     struct credential c;
-    const char *known = known_server_find(r, s->server_id).address;
-    LOCAL_STR(record) = mem_str(known);
+    LOCAL_STR(record) = mem_str(known_server_find(r, s->server_id).address);
     LOCAL_STR(source) = mem_str(server_is_source(r, s) ? run_status(r, STATUS_source) : "");
     return (record[0] && credential_read(r, record, &c) && !c.exists) ||
            (source[0] && credential_read(r, source, &c) && !c.exists);
