@@ -3,6 +3,7 @@ import fcntl
 import functools
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -19,6 +20,11 @@ def built(name):
         pytest.fail(f"{BUILD / name} is missing: run make, and run the tests in the build directory "
                     "or with BUILD=DIR", pytrace=False)
     return BUILD / name
+
+
+def configured(variable):
+    """Returns what configure has chosen for this build, such as CC."""
+    return re.search(rf"(?m)^{variable} = (.*)", (BUILD / "config.mak").read_text())[1]
 
 
 @functools.lru_cache(maxsize=None)

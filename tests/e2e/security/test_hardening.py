@@ -7,7 +7,7 @@ import pytest
 
 from gate.test_gate_systemd import NODE_UNITS, install, site
 from harness import BUILD, MYSQL_8_4, SOURCES, flavours, need, wait_until
-from harness.programs import need_program
+from harness.programs import configured, need_program
 
 __all__ = ["site"]  # a fixture
 
@@ -87,7 +87,7 @@ def test_the_restricted_backup_unit_clones_mysql_and_starts_a_program_with_a_cap
 
 
 def test_libraft_is_compiled_with_the_hardening_flags():
-    flags = re.search(r"(?m)^HARD_CFLAGS = (.*)", (BUILD / "config.mak").read_text())[1]
+    flags = configured("HARD_CFLAGS")
     if not (BUILD / "libraft/built-with").exists():
         pytest.skip("this build has a libraft of the machine")
     assert flags in (BUILD / "libraft/built-with").read_text()

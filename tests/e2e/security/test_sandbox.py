@@ -6,7 +6,7 @@ import signal
 from backup.test_restore_into import Site
 from harness import BOTH, MARIADB, MARIADB_11, MYSQL_8_4, flavours, need, wait_until
 from harness.backups import create_backup
-from harness.programs import built, need_program
+from harness.programs import built, configured, need_program
 from security.test_confinement import needs_root, public_directory
 
 NOBODY = 65534  # stands for the user of the live server
@@ -54,7 +54,7 @@ def test_no_option_file_or_library_of_a_backup_is_used(world):
     site = Site(world)
     site.backup()  # this puts the vendor's programs in PATH
     code = world.file("plugin.c", "#include <unistd.h>\n__attribute__((constructor)) static void run(void) { _exit(66); }\n")
-    world.run("cc", "-shared", "-fPIC", "-o", world.dir / "plugin.so", code)
+    world.run(*configured("CC").split(), "-shared", "-fPIC", "-o", world.dir / "plugin.so", code)
     forger = site.programs(**{"mariadb-backup": f"""
         case "$*" in *--backup*) ;; *) exec mariadb-backup "$@" ;; esac
         set -e; mkdir {world.dir}/forged; cd {world.dir}/forged

@@ -7,6 +7,7 @@ import re
 import subprocess
 
 from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, flavours, rounds, wait_until
+from harness.programs import built
 from harness.values import all_columns, selected
 
 
@@ -443,4 +444,4 @@ def test_a_million_rows_are_streamed(world):
             with open(f"/proc/{process.popen.pid}/status") as status:
                 kilobytes = int(status.read().split("VmHWM:")[1].split()[0])
     assert line == "  rows: 1000000 inserted\n" and process.wait() == 0
-    assert kilobytes < 30000 or "libasan" in world.run("ldd", log.node.command()[0], quiet=True).out
+    assert kilobytes < 30000 or b"__asan_init" in built("holdfast").read_bytes()
