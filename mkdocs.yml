@@ -1,4 +1,4 @@
-# The documentation site: "mkdocs serve" previews it, and "mkdocs build --strict" writes it to b-site.
+# The documentation site: "tools/dev/venv docs mkdocs serve" previews it, and "build --strict" writes it to b-site.
 site_name: Holdfast
 site_dir: b-site
 

@@ -1,7 +1,6 @@
 """Connects the harness to pytest: tiers, the fixture `world`, and the report of a failed test."""
 import contextlib
 import fcntl
-import gc
 import os
 import shutil
 import signal
@@ -35,11 +34,9 @@ def pytest_configure(config):
 
 
 def pytest_sessionstart():
-    try:  # both signals end a run with the teardown of the test, also in a shell's background
-        signal.signal(signal.SIGINT, signal.default_int_handler)
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
-    except ValueError:  # xdist does not always use a worker's main thread
-        pass
+    # Both signals end a run with the teardown of the test, also in a shell's background.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
 def tier_of(item):
@@ -181,10 +178,7 @@ def pytest_runtest_call(item):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    # Python 3.11.2 raises a SystemError, which ends the run, if a collection lets another thread into ast.parse.
-    gc.disable()
     report = (yield).get_result()
-    gc.enable()
     if report.failed and call.when != "teardown" and hasattr(item, "world"):
         item.world.keep = True
         report.sections += item.world.ends_of_logs()

@@ -1,6 +1,6 @@
 """Makes the samples of this version for test_releases.py. Run it once, for a release:
 
-    pytest-3 ../tests/e2e/new_release_sample.py
+    ../tools/pytest ../tests/e2e/new_release_sample.py
 """
 import itertools
 import os

@@ -147,7 +147,7 @@ def need_library(library):
     """Returns the command of a program that uses the library, and its environment."""
     if library == "go-mysql":
         return [need_go_program(PROGRAMS / "stream.go", "github.com/go-mysql-org/go-mysql@v1.17.1")], None
-    return ["python3", PROGRAMS / "stream.py"], need_pypi("mysql-replication==1.0.17")
+    return [need_pypi("mysql-replication") / "python", PROGRAMS / "stream.py"], None
 
 
 def start_library(world, program, env, topology):

@@ -196,7 +196,7 @@ def cases():
                 yield pytest.param(flavour, path, ending, marks=getattr(pytest.mark, tier))
 
 
-@pytest.mark.parametrize("flavour, path, ending", cases())
+@pytest.mark.parametrize("flavour, path, ending", list(cases()))
 def test_nothing_is_lost(shared, path, ending):
     shared(Site).play(path, ending)
 

@@ -25,7 +25,7 @@ NOT_TAKEN = {
     ("mkdir b", "../configure", "make "): "they build what the tests run; release/test_source.py runs their equivalents",
     ("cosign ",): "no release has been signed yet; the page says so",
     ("podman ",): "they need a registry; the page says that the Containerfile is untested",
-    ("pytest-3 ", "make bench"): "they are tests",
+    ("tools/pytest ", "make bench"): "they are tests",
     ("mysql --defaults-file=/etc/holdfast/proxysql-admin.cnf",): "Debian has no ProxySQL; the page says that it is untested",
 }
 

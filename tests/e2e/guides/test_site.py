@@ -10,15 +10,15 @@ import pytest
 from harness import SOURCES
 from harness.browser import OPTIONS
 from harness.pages import commands_in
-from harness.programs import need_program
+from harness.programs import need_program, need_pypi
 
 PREVIOUS_RELEASE = (SOURCES / "tests/previous-release").read_text().split()[-1]
 
 
 def build_site(world):
-    need_program("mkdocs")
+    mkdocs = need_pypi("docs") / "mkdocs"
     site = world.dir / "site"
-    world.run("mkdocs", "build", "--strict", "--config-file", SOURCES / "mkdocs.yml", "--site-dir", site, timeout=240)
+    world.run(mkdocs, "build", "--strict", "--config-file", SOURCES / "mkdocs.yml", "--site-dir", site, timeout=240)
     return site
 
 

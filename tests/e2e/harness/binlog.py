@@ -12,6 +12,11 @@ def without_in_use_bit(head):
     return head[:FLAGS] + bytes([head[FLAGS] & 0xfe]) + head[FLAGS + 1:]
 
 
+def common_length(a, b):
+    """Returns the length of the common beginning of two sequences."""
+    return next((at for at, (x, y) in enumerate(zip(a, b)) if x != y), min(len(a), len(b)))
+
+
 def check_copy(original, copy, prefix=False):
     """With `prefix`, the copy may end earlier. Returns True, for wait_until."""
     size, length = os.path.getsize(original), os.path.getsize(copy)
@@ -25,7 +30,7 @@ def check_copy(original, copy, prefix=False):
             expected = theirs.read(CHUNK)
             expected, got = (expected if offset else without_in_use_bit(expected))[:count], ours.read(count)
             if expected != got:
-                at = offset + len(os.path.commonprefix([expected, got]))
+                at = offset + common_length(expected, got)
                 raise AssertionError(f"{original} and {copy} differ at offset {at}")
     return True
 

@@ -18,7 +18,7 @@ Command = namedtuple("Command", "prompt line")  # the prompt is "", "$", or such
 
 # In a code block without prompts, a line is a command if it begins with one of these.
 PROGRAMS = (r"holdfastd?|tools/\S+|\.\./configure|make|mkdir|apt-get|systemctl|journalctl|install|\(umask|echo|cat|curl|"
-            r"for|kill|rm|zstd|pytest-3|mysql\w*|mariadb[\w-]*|ALTER|CHANGE|CREATE|DROP|GRANT|SELECT|SET|SHOW|START|STOP")
+            r"for|kill|rm|zstd|mysql\w*|mariadb[\w-]*|ALTER|CHANGE|CREATE|DROP|GRANT|SELECT|SET|SHOW|START|STOP")
 ANSWERS = {r"(?i)password[^\n]*: \Z": PASSWORD, r"\[y/N\] \Z": "y", r"Type yes to continue: \Z": "yes"}
 
 

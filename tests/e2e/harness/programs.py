@@ -136,8 +136,9 @@ def need_go_program(source, module):
     return home / "program"
 
 
-def need_pypi(package):
-    """Installs NAME==VERSION, or skips the test. Returns the environment in which python3 finds it."""
-    need_program("python3", "-m", "pip", "--version")
-    return {"PYTHONPATH": str(install_once(package.partition("=")[0], package, lambda home: [
-        "python3", "-m", "pip", "install", "--quiet", "--target", home, package]))}
+def need_pypi(group):
+    """Installs a dependency group of pyproject.toml, or skips the test. Returns the directory of its programs."""
+    done = subprocess.run([SOURCES / "tools/dev/venv", group], capture_output=True, text=True)
+    if done.returncode:
+        pytest.skip(f"{group} cannot be installed here: {done.stderr.strip()[-300:]}")
+    return Path(done.stdout.strip()) / "bin"

@@ -7,12 +7,20 @@ from pymysql.constants import CLIENT
 SqlError = pymysql.MySQLError  # args[0] is the error number
 
 
+def open_connection(**options):
+    """Returns a connection of PyMySQL, which has TLS only with the option `ssl`.
+
+    PyMySQL itself prefers TLS. That would cost 30 ms for each connection, and leave logins without TLS untested.
+    """
+    return pymysql.connect(**{"ssl_disabled": not options.get("ssl"), **options})
+
+
 class Session:
     """One connection. `text` may hold several statements; the result is that of the last one with rows."""
 
     def __init__(self, translate=str, timeout=120, **options):
         self.translate = translate
-        self.connection = pymysql.connect(autocommit=None, client_flag=CLIENT.MULTI_STATEMENTS,
+        self.connection = open_connection(autocommit=None, client_flag=CLIENT.MULTI_STATEMENTS,
                                           connect_timeout=timeout, read_timeout=timeout, **options)
         self.columns = []
 

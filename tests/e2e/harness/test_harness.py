@@ -16,6 +16,14 @@ def error_of(session, statement):
     return caught.value.args[0]
 
 
+def test_a_session_has_tls_only_if_the_test_asks_for_it(world):
+    node = world.cluster(1)[1]
+    node.sql(f"CREATE USER reader IDENTIFIED BY '{PASSWORD}'")
+    for tls in (None, {"check_hostname": False}):
+        with Session(host=node.host, port=node.port, user="reader", password=PASSWORD, ssl=tls) as session:
+            assert isinstance(session.connection._sock, ssl.SSLSocket) == bool(tls)
+
+
 @flavours(quick=MARIADB, full=MYSQL)
 def test_cable(world):
     server = world.server("db")

@@ -69,4 +69,4 @@ def test_the_static_libraries_agree_with_their_origins_and_notices(world, cpu):
 
 def test_the_official_validator_accepts_it(world, cpu):
     path = released(f"*-{cpu}.spdx.json")
-    world.run("python3", "-m", "spdx_tools.spdx.clitools.pyspdxtools", "--infile", path, env=need_pypi("spdx-tools==0.8.5"))
+    world.run(need_pypi("spdx") / "pyspdxtools", "--infile", path)

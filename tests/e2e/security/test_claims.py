@@ -2,15 +2,15 @@
 import contextlib
 import struct
 
-import pymysql
 import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
+from harness.sql import open_connection
 
 
 def dump_as(node, user, server_id, program, uuid=""):
     """Asks for the binlog as a replica does, and waits for the first answer."""
-    with contextlib.suppress(pymysql.MySQLError), pymysql.connect(
+    with contextlib.suppress(SqlError), open_connection(
             host=node.host, port=node.port, user=user, password=PASSWORD, program_name=program) as connection:
         connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4, "
                          f"@slave_uuid = '{uuid}'")

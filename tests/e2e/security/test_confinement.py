@@ -74,7 +74,7 @@ def test_the_vendors_programs_cannot_leave_their_directory(world):
     attacks = [f"touch {public}/new", f"truncate -s 0 {public}/file", f"mv {public}/file .",
                "grep -q 'NoNewPrivs:.0' /proc/self/status", "unshare --mount true"]
     attacks += [f"kill -0 {os.getpid()}"] * (LANDLOCK >= 6)
-    attacks += [f"""python3 -c 'import socket; socket.socket(socket.AF_UNIX).connect("{site.source.socket}")'"""] * (LANDLOCK >= 9)
+    attacks += [f"true | socat -u - UNIX-CONNECT:{site.source.socket}"] * (LANDLOCK >= 9)
     script = "".join(f"{attack} 2>/dev/null && echo error: {number} has worked && exit 1\n" for number, attack in enumerate(attacks))
     programs = ("mbstream", "mariadb-backup", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
     site.restore(env=site.programs(**{name: f'[ "$2" = --version ] || {{\n{script}}}\nexec {name} "$@"' for name in programs}))

@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 
 from gate.test_gate_systemd import NODE_UNITS, install, site
 from harness import BUILD, MYSQL_8_4, SOURCES, flavours, need, wait_until
@@ -95,8 +96,6 @@ def test_libraft_is_compiled_with_the_hardening_flags():
 
 @pytest.mark.full
 def test_the_chart_admits_only_its_own_pods_to_the_members_port(world):
-    yaml = pytest.importorskip("yaml")
-
     def rules(*words):
         text = world.run(need("kubernetes") / "bin/helm", "template", "shop", SOURCES / "packaging/helm", *words, quiet=True).out
         kinds = {document["kind"]: document["spec"] for document in yaml.safe_load_all(text) if "spec" in document}

@@ -3,6 +3,7 @@ import json
 import re
 import shlex
 import subprocess
+import sys
 import time
 
 import pytest
@@ -316,7 +317,7 @@ def test_compressed_and_very_large_events(world):
             if re.search("payload|Write_rows_compressed", event["type"])]
     assert len(find(cluster, "--table", "items", "--text", "makes_the_statement_long")) == 1
 
-    result = world.run("python3", "-c", "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True);"
+    result = world.run(sys.executable, "-c", "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True);"
                        "print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)",
                        *cluster.any().command("log", "find", "--since", since, "--min-rows", 2, "--format", "json"))
     line, kilobytes = result.out.splitlines()

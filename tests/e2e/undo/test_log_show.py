@@ -7,6 +7,7 @@ import re
 import subprocess
 
 from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, flavours, rounds, wait_until
+from harness.binlog import common_length
 from harness.programs import built
 from harness.values import all_columns, selected
 
@@ -81,7 +82,7 @@ def check_value(flavour, column, shown, text):
 
 
 def first_difference(a, b):
-    at = max(len(os.path.commonprefix([a, b])) - 40, 0)
+    at = max(common_length(a, b) - 40, 0)
     return a[at:at + 100], b[at:at + 100]
 
 
