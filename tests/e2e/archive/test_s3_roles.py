@@ -44,7 +44,7 @@ class Cloud:
             return self.planted[path]
         token = self.token_file.read_text().strip()
         self.expires = time.time() + self.life
-        expires = datetime.datetime.fromtimestamp(self.expires, datetime.timezone.utc).isoformat()
+        expires = datetime.datetime.fromtimestamp(self.expires, datetime.UTC).isoformat()
         fields = dict(zip(["AccessKeyId", "SecretAccessKey", "SessionToken" if form else "Token"], self.keys),
                       Expiration=expires if path == "/agent" else expires[:19] + "Z")
         as_json = json.dumps(fields, indent=1, separators=(",", " : ")).replace("/", r"\/").replace(".", r"\u002e")

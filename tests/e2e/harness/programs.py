@@ -27,7 +27,7 @@ def configured(variable):
     return re.search(rf"(?m)^{variable} = (.*)", (BUILD / "config.mak").read_text())[1]
 
 
-@functools.lru_cache(maxsize=None)
+@functools.cache
 def fetch(name):
     """Returns the directory in the cache, or None and the reason."""
     for arguments in ([name], ["--path", name]):

@@ -179,9 +179,9 @@ class Column:
 @dataclass(eq=False)
 class ForeignKey:
     name: str
-    child: "Table"
+    child: Table
     columns: list
-    parent: "Table"
+    parent: Table
     parent_columns: list
     on_delete: str
     on_update: str
