@@ -106,7 +106,7 @@ def read_all(peer):
 
 @pytest.mark.full
 def test_garbage_passes_unchanged_also_when_a_side_is_closed_or_another_peer_is_slow(world, listener):
-    tap = Tap(world, "%s:%d" % listener.getsockname())
+    tap = Tap(world, "{}:{}".format(*listener.getsockname()))
     slow_client, slow_server = tap.connect(), listener.accept()[0]
     client, server = tap.connect(), listener.accept()[0]
     data = os.urandom(32 << 20)

@@ -231,7 +231,7 @@ class Soak:
         application.pool.wait_commits()
         # The promise needs a majority and a candidate, which overlapping faults can take away until they end.
         self.pauses.append((application.outage(began), application.outage(began if lasts else healed)))
-        self.world.note("the pool's longest pause, and the part that counts: %.1f s, %.1f s" % self.pauses[-1])
+        self.world.note("the pool's longest pause, and the part that counts: {:.1f} s, {:.1f} s".format(*self.pauses[-1]))
         assert self.pauses[-1][1] <= limit(PROMISE)
         application.check_no_commit_is_lost()
         self.counts.update(rounds=1, rebuilds=topology.check())
@@ -319,5 +319,5 @@ def test_everything_under_random_faults(world):
     print(f"Debezium was restarted {soak.application.restarts} times")
     soak.check_the_end()
     check_growth(samples)
-    print("memory at rest: %d kB after the first quarter, %d kB after the third" % tuple(kilobytes))
+    print(f"memory at rest: {kilobytes[0]:.0f} kB after the first quarter, {kilobytes[1]:.0f} kB after the third")
     assert kilobytes[1] <= kilobytes[0] + 4096

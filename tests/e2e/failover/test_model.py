@@ -57,8 +57,9 @@ def test_a_real_replica_gives_the_answers_of_the_model(world):
                 "rpl_semi_sync_source_timeout = DEFAULT, sync_binlog = 1, innodb_flush_log_at_trx_commit = 1")
     found, count = {}, 0
     with replica.connect(timeout=10) as session:
-        for count, (statement, answer) in enumerate(recorded_statements(world)):
+        for statement, answer in recorded_statements(world):
+            count += 1
             if different := differences(session, statement, answer):
                 found[statement] = answer, different
     assert not found, "\n".join(f"{statement}\n  model: {answer!r}\n  real: {real}" for statement, (answer, real) in found.items())
-    assert count > 60 and not replica.read_only and not replica.sql("SHOW REPLICA STATUS")
+    assert count > 61 and not replica.read_only and not replica.sql("SHOW REPLICA STATUS")

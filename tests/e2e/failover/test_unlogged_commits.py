@@ -66,7 +66,10 @@ def test_such_a_source_is_not_trusted_after_it_was_replaced(world):
     topology.switch_off(old)
     topology.ops("failover", topology.heir, "--accept-data-loss", "the source is gone", "--waive", "filtered", "--yes")
     topology.switch_on(old)
-    row = lambda: topology.cluster.any().rows(f"SHOW SERVERS {old.port}")[0]
+
+    def row():
+        return topology.cluster.any().rows(f"SHOW SERVERS {old.port}")[0]
+
     wait_until(lambda: row()["State"] in ("replica", "refused"), limit(60))
     assert (row()["State"], row()["Data"]) != ("replica", "trusted")
 

@@ -42,7 +42,8 @@ class Shell:
             assert re.search(PROMPT, screen)[1] == "0", screen
             for name, pattern in (("TOKEN", r"holdfast gate install ([0-9a-f]{32}\S*)"),
                                   ("GTID", r"(?m)^[\d-]+ [\d:]+ +(\d+-\d+-\d+) ")):
-                self.values |= {name: value for value in re.findall(pattern, screen)}
+                if found := re.findall(pattern, screen):
+                    self.values |= {name: found[-1]}
         return screen
 
 

@@ -12,7 +12,7 @@ def open_connection(**options):
 
     PyMySQL itself prefers TLS. That would cost 30 ms for each connection, and leave logins without TLS untested.
     """
-    return pymysql.connect(**{"ssl_disabled": not options.get("ssl"), **options})
+    return pymysql.connect(**{"ssl_disabled": not options.get("ssl"), **options})  # noqa: TID251
 
 
 class Session:

@@ -453,7 +453,7 @@ def test_a_recording_of_a_join_gets_nobody_in(world):
 
         world.background(answer_from_the_recording)
         three = world.host(3)
-        three.refused("token_refused", *join_words(three, invitation, "127.0.0.1:%d" % impostor.getsockname()[1]))
+        three.refused("token_refused", *join_words(three, invitation, f"127.0.0.1:{impostor.getsockname()[1]}"))
 
 
 @pytest.mark.full

@@ -265,7 +265,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     commit("later")
     check_search_finds_all()
     topology.check_all_equal()
-    for source in (topology.heir, source):
+    for source in (topology.heir, source):  # noqa: B020 - commit() follows this variable
         topology.switch(source)
         commit("on a new source", "SET gtid_domain_id = 7;")
         topology.check_all_equal()

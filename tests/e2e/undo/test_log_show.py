@@ -440,7 +440,7 @@ def test_a_million_rows_are_streamed(world):
     log = Log(world)
     gtid = log.commit("CREATE TABLE t (id INT PRIMARY KEY, c CHAR(40)); INSERT INTO t SELECT seq, MD5(seq) FROM seq_1_to_1000000")
     process = world.start(*log.node.command("log", "show", gtid), log=subprocess.PIPE)
-    for n, line in enumerate(process.popen.stdout):
+    for n, line in enumerate(process.popen.stdout):  # noqa: B007 - the last line is checked below
         if n == 2900000:
             with open(f"/proc/{process.popen.pid}/status") as status:
                 kilobytes = int(status.read().split("VmHWM:")[1].split()[0])
