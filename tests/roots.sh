@@ -56,13 +56,16 @@ in_root() { # COMMAND...
 # shellcheck source=../tools/dev/apt.sh
 . "$here/tools/dev/apt.sh"
 
-# The parts of the suite that this machine's apt knows, as lines of a sources list; of another release than its own, the main part.
+# The parts of the suite that this machine's apt knows, as lines of a sources list; of another release than its own, the main part
+# and the security updates. Debian 12 has Clang 22 only among the latter.
 sources() { # BASE
     local known
     # shellcheck disable=SC2016,SC2153  # SUITE comes from the script that includes this one
     known=$(apt-get indextargets --format '$(REPO_URI) $(RELEASE)' 'Created-By: Packages' |
         awk -v suite="$SUITE" 'index($2, suite) == 1 && !seen[$0]++ { print "deb", $1, $2, "main" }')
-    echo "${known:-deb $1 $SUITE main}"
+    [ -z "$known" ] || { echo "$known"; return; }
+    echo "deb $1 $SUITE main"
+    apt-get --print-uris update | sed -n "s,^'\(.*/\)dists/[a-z]*-security/InRelease.*,deb \1 $SUITE-security main,p" | sed -n 1p
 }
 
 make_root() {
@@ -98,7 +101,7 @@ make_root() {
         mkdir -p "$ROOT/root/.cache/holdfast/servers"
         mount --bind "$servers" "$ROOT/root/.cache/holdfast/servers"
     fi
-    say "$(in_root dpkg-query -f '.\n' -W | wc -l) packages in it; compiler: $(in_root which gcc cc || echo none)"
+    say "$(in_root dpkg-query -f '.\n' -W | wc -l) packages in it; compiler: $(in_root which gcc clang cc || echo none)"
 }
 
 copy_source() {
