@@ -11,7 +11,7 @@ import pytest
 from harness import (MARIADB_11, MYSQL, MYSQL_9_7, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for,
                      wait_until)
 from harness.programs import E2E, clients_cache, need_npm
-from harness.sql import open_connection
+from harness.sql import SqlConnection
 
 CONNECTORS = E2E / "connectors"
 with_each_source = flavours(full=MYSQL, soak=NEWEST)
@@ -103,8 +103,9 @@ def test_a_replica_and_mysqlbinlog_read_over_compressed_connections(site):
 @flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
     def connect(**more):
-        return open_connection(**{"host": site.node.host, "port": site.node.port, "user": "tool", "password": PASSWORD,
-                                  "connect_timeout": 10, "read_timeout": 10, **more})
+        options = {"host": site.node.host, "port": site.node.port, "user": "tool", "password": PASSWORD,
+                   "connect_timeout": 10, "read_timeout": 10, "ssl_disabled": True}
+        return pymysql.connect(**options | more)  # noqa: TID251 - PyMySQL itself is the subject
 
     def error_of(function, *arguments, **options):
         with pytest.raises(SqlError) as caught:
@@ -137,7 +138,7 @@ def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
     for _ in range(50):
         connect().close()
     connect(database="shop", charset="utf8mb4", autocommit=True).close()
-    connect(ssl={"verify_mode": "none", "check_hostname": False}).close()
+    connect(ssl_disabled=False, ssl={"verify_mode": "none", "check_hostname": False}).close()
     connect(ssl_disabled=False).close()  # PyMySQL's default: TLS if the server offers it
 
 
@@ -229,7 +230,7 @@ def test_a_client_that_connects_while_the_node_starts_waits_until_it_is_served(s
     node.start(wait=False)
     while True:
         try:
-            open_connection(host=node.host, port=node.port, user="tool", password=PASSWORD, read_timeout=30).close()
+            SqlConnection(host=node.host, port=node.port, user="tool", password=PASSWORD, read_timeout=30).close()
             break
         except SqlError as error:
             assert error.args[0] == 2003 and now() < deadline  # nobody listens yet

@@ -19,7 +19,7 @@ import pytest
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
                      check_times, flavours, holds_for, printed_line, wait_for, wait_until)
 from harness.programs import E2E, built, need_npm
-from harness.sql import open_connection
+from harness.sql import SqlConnection
 from harness.topology import Topology
 
 TABLES = "shop.*,crm.people"
@@ -31,7 +31,7 @@ Event = namedtuple("Event", "type end bytes")  # MariaDB 11.4 and later give no 
 
 
 def ask_for_binlog(node, user, position=4, server_id=4711, **options):
-    connection = open_connection(host=node.host, port=node.port, user=user, password=PASSWORD, **options)
+    connection = SqlConnection(host=node.host, port=node.port, user=user, password=PASSWORD, **options)
     connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
     annotate, non_block = 2, 1
     connection._execute_command(0x12, struct.pack("<IHI", position, annotate | non_block, server_id) + b"mysql-bin.000001")
@@ -184,7 +184,7 @@ def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
         read_binlog(node, "cdc", position=next(e.end for e in whole if e.type == XID) - 3)
 
     # the other ways to the binlog, and the way to more rights
-    with contextlib.closing(open_connection(host=node.host, port=node.port, user="cdc", password=PASSWORD)) as client:
+    with contextlib.closing(SqlConnection(host=node.host, port=node.port, user="cdc", password=PASSWORD)) as client:
         client.query("SHOW MASTER STATUS")
         for statement in ("SHOW BINLOG EVENTS", "SHOW BINLOG START", "SHOW TOPOLOGY", "SHOW PROBLEMS",
                           f"ALTER USER CURRENT_USER() IDENTIFIED BY '{PASSWORD}' TABLES ALL"):

@@ -9,7 +9,7 @@ import pytest
 from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, Topology, flavours, holds_for, need,
                      need_program, printed_line, wait_for, wait_until)
 from harness.programs import need_go_package
-from harness.sql import open_connection
+from harness.sql import SqlConnection
 
 OLD_WORDS = [MYSQL_8_0, MARIADB]  # the servers that know SHOW SLAVE STATUS
 CRASH = r"panic|goroutine|Segmentation|uninitialized value|Can't (call|use)"
@@ -198,7 +198,7 @@ def test_mysql_router_routes_to_a_server_and_is_refused_by_a_node(world, topolog
     def server_id():
         assert process.running, process.output
         try:
-            with open_connection(host="127.0.0.1", port=port, user="dba", password=PASSWORD).cursor() as cursor:
+            with SqlConnection(host="127.0.0.1", port=port, user="dba", password=PASSWORD).cursor() as cursor:
                 cursor.execute("SELECT @@server_id")
                 return cursor.fetchone()[0]
         except pymysql.OperationalError as error:

@@ -364,7 +364,6 @@ def test_the_character_set_of_a_client_is_set_after_the_login(site, monkeypatch)
     """A server counts a login with ucs2 against max_connect_errors."""
     for number, collation in [(8, "latin1_swedish_ci"), (46, "utf8mb4_bin"), (35, "utf8mb4_general_ci")]:
         monkeypatch.setattr("pymysql.connections.charset_by_name", lambda _: SimpleNamespace(id=number, encoding="utf8"))
-        monkeypatch.setattr("pymysql.Connection.set_character_set", lambda *_, **__: None)
         with login(site.node) as session:
             assert session.value("SELECT @@collation_connection FROM inventory.customers LIMIT 1") == collation
 

@@ -7,12 +7,20 @@ from pymysql.constants import CLIENT
 SqlError = pymysql.MySQLError  # args[0] is the error number
 
 
-def open_connection(**options):
-    """Returns a connection of PyMySQL, which has TLS only with the option `ssl`.
+class SqlConnection(pymysql.Connection):
+    """A connection of PyMySQL that does only what the test asks for."""
 
-    PyMySQL itself prefers TLS. That would cost 30 ms for each connection, and leave logins without TLS untested.
-    """
-    return pymysql.connect(**{"ssl_disabled": not options.get("ssl"), **options})  # noqa: TID251
+    def __init__(self, **options):
+        """PyMySQL prefers TLS. That would cost 30 ms for each connection, and leave logins without TLS untested."""
+        super().__init__(ssl_disabled=not options.get("ssl"), **options)
+
+    def set_character_set(self, *_):
+        """The handshake has chosen the character set. SET NAMES would change the collation, and add a statement."""
+
+    def close(self):
+        """PyMySQL would wait for another thread that is reading, although its statement may never end."""
+        self._rfile = None
+        super().close()
 
 
 class Session:
@@ -20,8 +28,8 @@ class Session:
 
     def __init__(self, translate=str, timeout=120, **options):
         self.translate = translate
-        self.connection = open_connection(autocommit=None, client_flag=CLIENT.MULTI_STATEMENTS,
-                                          connect_timeout=timeout, read_timeout=timeout, **options)
+        self.connection = SqlConnection(autocommit=None, client_flag=CLIENT.MULTI_STATEMENTS,
+                                        connect_timeout=timeout, read_timeout=timeout, **options)
         self.columns = []
 
     def sql(self, text):

@@ -15,7 +15,7 @@ from .long_binlog import sysbench_rows
 from .network import LOOPBACK
 from .programs import built
 from .server import PASSWORD
-from .sql import open_connection
+from .sql import SqlConnection
 
 
 def orders(server, rows_per_transaction, rows):
@@ -57,7 +57,7 @@ class SyntheticSource:
 
     def checksum(self, name):
         """The CRC32 of a complete file."""
-        with open_connection(host=self.host, port=self.port, user="any", password=PASSWORD) as connection:
+        with SqlConnection(host=self.host, port=self.port, user="any", password=PASSWORD) as connection:
             cursor = connection.cursor()
             cursor.execute(f"CHECKSUM {name}")
             return int(cursor.fetchone()[0])

@@ -24,6 +24,16 @@ def test_a_session_has_tls_only_if_the_test_asks_for_it(world):
             assert isinstance(session.connection._sock, ssl.SSLSocket) == bool(tls)
 
 
+def test_a_session_can_be_closed_while_another_thread_waits_for_its_statement(world):
+    node = world.cluster(1)[1]
+    session = node.connect()
+    node.pause()
+    waiting = world.background(session.sql, "SELECT 1")
+    holds_for(lambda: not waiting.done(), 0.3)
+    world.background(session.close).result(20)
+    node.resume()
+
+
 @flavours(quick=MARIADB, full=MYSQL)
 def test_cable(world):
     server = world.server("db")
@@ -40,6 +50,7 @@ def test_cable(world):
 
     session = connect()
     assert bool(session.sql("SHOW STATUS LIKE 'Ssl_cipher'")[0][1]) == bool(tls)
+    assert session.sql("SHOW SESSION STATUS LIKE 'Com_set_option'")[0][1] == "0"
     assert len(session.value("SELECT REPEAT('x', 1000000)")) == 1000000
 
     fault = cable.fail(2, matching="INSERT", error=1205)

@@ -5,12 +5,12 @@ import struct
 import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, SqlError, Unattended, flavours, holds_for, wait_for, wait_until
-from harness.sql import open_connection
+from harness.sql import SqlConnection
 
 
 def dump_as(node, user, server_id, program, uuid=""):
     """Asks for the binlog as a replica does, and waits for the first answer."""
-    with contextlib.suppress(SqlError), open_connection(
+    with contextlib.suppress(SqlError), SqlConnection(
             host=node.host, port=node.port, user=user, password=PASSWORD, program_name=program) as connection:
         connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4, "
                          f"@slave_uuid = '{uuid}'")

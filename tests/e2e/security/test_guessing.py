@@ -14,7 +14,7 @@ import time
 import pytest
 
 from harness import BOTH, MARIADB, PASSWORD, Topology, flavours, now, wait_for, wait_until
-from harness.sql import open_connection
+from harness.sql import SqlConnection
 from machine.test_setup import key_of, request, speak_tls
 
 BURST, ACCOUNT_BURST, FIRST_TRIES = 20, 40, 100  # protocol/policy/throttle.h
@@ -129,7 +129,7 @@ def test_a_pool_of_connections_is_not_taken_for_an_attack(world, node):
     """Each of these logins fails a check first, because the node has only a hash for the other plugin."""
     digest = hashlib.sha1(hashlib.sha1(PASSWORD.encode()).digest()).hexdigest().upper()
     node.sql(f"CREATE USER app IDENTIFIED WITH mysql_native_password AS '*{digest}'")
-    logins = [world.background(open_connection, host=node.host, port=node.port, user="app", password=PASSWORD)
+    logins = [world.background(SqlConnection, host=node.host, port=node.port, user="app", password=PASSWORD)
               for _ in range(100)]
     for login in logins:
         login.result().close()
