@@ -1,16 +1,13 @@
 """Clients, connectors and monitoring programs that others have written work with a node as with a server."""
 import re
-import shutil
-import subprocess
 import urllib.request
-from pathlib import Path
 
 import pymysql
 import pytest
 
 from harness import (MARIADB_11, MYSQL, MYSQL_9_7, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for,
                      wait_until)
-from harness.programs import E2E, clients_cache, need_npm
+from harness.programs import E2E, need_maven, need_node_program
 from harness.sql import SqlConnection
 
 CONNECTORS = E2E / "connectors"
@@ -145,7 +142,7 @@ def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
 @with_each_source
 @pytest.mark.parametrize("package", ["mysql2", "mariadb"])
 def test_a_connector_for_node_js_works(site, package):
-    site.world.run("node", CONNECTORS / f"{package}.js", site.node.port, env=need_npm(f"{package}@3"))
+    site.world.run(*need_node_program(CONNECTORS / f"{package}.js", package), site.node.port)
 
 
 @with_each_source
@@ -162,24 +159,10 @@ def test_a_connector_for_perl_works(site, driver):
     site.world.run("perl", CONNECTORS / "probe.pl", driver, site.node.port)
 
 
-def need_connector_j():
-    """Returns MariaDB's jar. If Debian's package is not installed, it is unpacked beside the servers."""
-    jar, home = "usr/share/java/mariadb-java-client.jar", clients_cache() / "java"
-    if Path("/", jar).exists():
-        return Path("/", jar)
-    if not (home / jar).exists():
-        home.mkdir(parents=True, exist_ok=True)
-        if subprocess.run("apt-get download libmariadb-java && dpkg-deb -x libmariadb-java*.deb .", shell=True,
-                          cwd=home, capture_output=True).returncode:
-            shutil.rmtree(home)
-            pytest.skip("Debian's package libmariadb-java cannot be had")
-    return home / jar
-
-
 @with_each_source
 def test_the_connector_for_java_works(site):
-    need_program("java", "--describe-module", "jdk.compiler")
-    site.world.run("java", "-cp", need_connector_j(), CONNECTORS / "Probe.java", site.node.port)
+    jars = need_maven("connector-j", "org.mariadb.jdbc:mariadb-java-client:4.0.0")
+    site.world.run("java", "-cp", jars, CONNECTORS / "Probe.java", site.node.port)
 
 
 # ---- monitoring

@@ -18,7 +18,7 @@ import pytest
 
 from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
                      check_times, flavours, holds_for, printed_line, wait_for, wait_until)
-from harness.programs import E2E, built, need_npm
+from harness.programs import E2E, built, need_node_program
 from harness.sql import SqlConnection
 from harness.topology import Topology
 
@@ -295,7 +295,7 @@ class Job:
 
     def __init__(self, world, package, start):
         self.world, self.package, self.start, self.rows, self.process = world, package, start, [], None
-        self.env = need_npm(package)
+        self.program = need_node_program(E2E / "connectors/changes.js", package)
 
     def printed(self):
         lines = self.process.output.split("\n")[:-1] if self.process else []
@@ -307,8 +307,7 @@ class Job:
         for transaction in self.printed():
             self.rows += transaction["rows"]
             self.start = transaction["next"]
-        self.process = self.world.start("node", E2E / "connectors/changes.js", self.package.rpartition("@")[0],
-                                        node.port, json.dumps(self.start), env=self.env,
+        self.process = self.world.start(*self.program, self.package, node.port, json.dumps(self.start),
                                         log=f"job{len(self.world.processes)}.log")
 
     def all_rows(self):
@@ -318,10 +317,10 @@ class Job:
 @flavours(full=BOTH)
 def test_libraries_and_a_server_get_each_row_once_across_reconnects_and_a_failover(world):
     beginning = {"filename": "1.mysql-bin.000001", "position": 4}
-    jobs = [Job(world, "@vlasky/zongji@0.9", {"gtidSet": ""}), Job(world, "@vlasky/zongji@0.9", beginning)]
+    jobs = [Job(world, "@vlasky/zongji", {"gtidSet": ""}), Job(world, "@vlasky/zongji", beginning)]
     topology = Topology(world).prepare()
     if not topology.source.is_mariadb:
-        jobs.append(Job(world, "@powersync/mysql-zongji@0.6", beginning))
+        jobs.append(Job(world, "@powersync/mysql-zongji", beginning))
     cluster, ids = topology.cluster, itertools.count(1)
     for server in topology.servers:
         log_everything(server)

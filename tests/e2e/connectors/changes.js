@@ -2,8 +2,7 @@
 // START is JSON: {"gtidSet": ...} or {"filename": ..., "position": ...}. Prints a line of JSON for each transaction:
 // its rows, and the START with which to go on after it.
 const [, , name, port, startText] = process.argv;
-const loaded = require(name);
-const ZongJi = loaded.default || loaded;
+const { default: ZongJi } = await import(name);
 const start = JSON.parse(startText);
 const reader = new ZongJi({ host: '127.0.0.1', port: Number(port), user: 'cdc', password: 'secret' });
 let rows = [], filename = start.filename;

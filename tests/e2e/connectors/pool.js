@@ -2,7 +2,7 @@
 // If QUERY_TIMEOUT_MS is set, it ends a transaction that takes so long with KILL QUERY, as Connector/J does.
 // It starts RATE transactions a second, or as many as it can if RATE is 0, and never retries one.
 // For each it prints a line: the id of its row, when it began and ended (CLOCK_MONOTONIC), and "ok" or the error.
-const mysql = require("mysql2/promise");
+import mysql from "mysql2/promise";
 
 const [port, rate, firstId] = process.argv.slice(2).map(Number);
 const database = process.argv[5] || "hf_load";

@@ -1,8 +1,7 @@
 // Readers of the binlog that ask the server for the columns of its tables: node zongji.js PACKAGE PORT FILE
 // Prints the rows that are inserted into inventory.orders, as JSON; ends after the one with id 0.
 const [, , name, port, filename] = process.argv;
-const loaded = require(name);
-const ZongJi = loaded.default || loaded;
+const { default: ZongJi } = await import(name);
 const reader = new ZongJi({ host: '127.0.0.1', port: Number(port), user: 'debezium', password: 'secret' });
 const fail = (e) => { console.error(e); process.exit(1); };
 setTimeout(() => fail('no row with id 0 came in time'), 30000).unref();

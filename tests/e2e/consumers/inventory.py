@@ -13,6 +13,7 @@ from datetime import datetime
 from harness import PASSWORD, Reader, SqlError, printed, wait_for, wait_until
 
 # Not UTC, so that a reader shows wrong times if it is told another zone than that of the server with the rows.
+LOGGER = "org.slf4j:slf4j-simple:2.0.20"
 ZONE = "default_time_zone = '+02:00'"
 READER = "debezium@'127.0.0.1'"  # the account of the guide
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from harness import MARIADB, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, flavours, wait_for, wait_until
-from harness.programs import E2E, need_npm
+from harness.programs import E2E, need_node_program
 
 from .inventory import ZONE, Inventory
 from .test_debezium import Debezium
@@ -122,19 +122,18 @@ def insert_orders(site):
 
 
 @flavours(full=[MYSQL_8_4, MARIADB], soak=NEWEST)
-@pytest.mark.parametrize("package", ["@vlasky/zongji@0.9", "@powersync/mysql-zongji@0.6"])
+@pytest.mark.parametrize("package", ["@vlasky/zongji", "@powersync/mysql-zongji"])
 def test_zongji_names_the_columns(world, package):
-    env, site = need_npm(package), site_with_orders(world)
+    program, site = need_node_program(E2E / "connectors/zongji.js", package), site_with_orders(world)
     rows = insert_orders(site)
-    read = world.run("node", E2E / "connectors/zongji.js", package.rpartition("@")[0], site.node.port,
-                     site.source.binlogs()[-1].name, env=env)
+    read = world.run(*program, package, site.node.port, site.source.binlogs()[-1].name)
     assert [json.loads(line) for line in read.out.splitlines()] == rows
 
 
 @flavours(full=MYSQL_8_4, soak=NEWEST)
 def test_canal_of_go_mysql_names_the_columns(world):
-    env, site = need_npm("@solashi/go-mysql-binlog-node@0.0"), site_with_orders(world)
-    canal = world.start("node", E2E / "connectors/canal.js", site.node.port, env=env, log="canal.log")
+    program, site = need_node_program(E2E / "connectors/canal.js", "@solashi/go-mysql-binlog-node"), site_with_orders(world)
+    canal = world.start(*program, site.node.port, log="canal.log")
     wait_until(lambda: "ready" in canal.output and "Binlog Dump" in str(site.node.sql("SHOW PROCESSLIST")), 30)
     rows = insert_orders(site)
     wait_for(lambda: [json.loads(line) for line in re.findall(r'^{.*"item".*}$', canal.output, re.M)], rows, 20)

@@ -9,9 +9,9 @@ from harness import BOTH, MYSQL, MARIADB_11, Topology, Uploads, flavours, printe
 from harness.network import LOOPBACK
 from harness.programs import E2E, need_maven
 
-from .inventory import ZONE, Consumer, Inventory, java
+from .inventory import LOGGER, ZONE, Consumer, Inventory, java
 
-VERSION, LOGGER = "3.8.0.Final", "org.slf4j:slf4j-simple:2.0.20"
+VERSION = "3.8.0.Final"
 
 
 def guide_properties(at, is_mariadb=False):

@@ -9,7 +9,7 @@ from harness import (BOTH, MARIADB, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, f
                      wait_for, wait_until)
 from harness.programs import E2E, need_go_program, need_maven, need_pypi
 
-from .inventory import ZONE, Consumer, Inventory, java
+from .inventory import LOGGER, ZONE, Consumer, Inventory, java
 
 PROGRAMS = E2E / "consumers/programs"
 pytestmark = pytest.mark.timeout(600)
@@ -46,9 +46,12 @@ def start_flink(world, jars, inventory, *arguments):
 
 
 def need_flink():
-    """The connector replaces classes of Debezium, so it has to come first. Flink needs a newer Guava beside it."""
+    """The connector replaces classes of Debezium, so it has to come first. Flink needs a newer Guava beside it.
+
+    Flink stays at 2.2, because the latest connector is built for that version.
+    """
     connector = need_maven("flink-cdc", "org.apache.flink:flink-connector-mysql-cdc:3.6.0-2.2")
-    flink = need_maven("flink", "org.slf4j:slf4j-simple:1.7.36", *(f"org.apache.flink:flink-{part}:2.2.1" for part in (
+    flink = need_maven("flink", LOGGER, *(f"org.apache.flink:flink-{part}:2.2.1" for part in (
         "clients", "streaming-java", "connector-base", "table-common", "table-runtime")))
     return ":".join([*sorted(glob.glob(connector.replace("*", "flink-connector-*"))), flink, connector])
 
@@ -100,6 +103,7 @@ def bootstrap_maxwell(world, jars, inventory):
     state.add_admin("maxwell")
     config = at_node(printed_file("readers.md", "host=db.example.com"), inventory)
     config = world.file("maxwell.properties", config.replace("db.example.com", f"{state.host}\nport={state.port}"))
+    # This version of Maxwell does not run on a current Java.
     maxwell = Consumer(world, "maxwell", from_maxwell).launch(
         need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config)
     wait_until(lambda: not maxwell.process.running or maxwell.copy.journal(), 90)

@@ -8,7 +8,7 @@ import pytest
 
 from harness import (BOTH, MARIADB, MYSQL, NEWEST, OLDER, PASSWORD, SqlError, Topology, Unattended, flavours, holds_for,
                      wait_for, wait_until)
-from harness.programs import E2E, need_npm
+from harness.programs import E2E, need_node_program
 from harness.sql import Session
 
 from .inventory import READER, Inventory, add_reader_account
@@ -200,7 +200,7 @@ def test_the_relay_is_off_by_default_and_its_password_is_not_readable_on_disk(si
 
 @flavours(full=BOTH)
 def test_prepared_statements_cursors_and_compression_pass_through(site):
-    site.world.run("node", E2E / "consumers/programs/relayed.js", site.node.port, env=need_npm("mysql2@3"))
+    site.world.run(*need_node_program(E2E / "consumers/programs/relayed.js", "mysql2"), site.node.port)
     with login(site.node) as session:
         connection = session.connection
         connection._execute_command(0x16, b"SELECT id FROM inventory.customers")

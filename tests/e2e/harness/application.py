@@ -8,7 +8,7 @@ import threading
 
 from .ledger import OK, Try
 from .network import LOOPBACK
-from .programs import E2E, need_npm
+from .programs import E2E, need_node_program
 from .server import PASSWORD
 from .sql import Session, SqlError
 from .timing import now, wait_until
@@ -79,10 +79,9 @@ class Pool(Part):
         super().__init__(world)
         self.is_in_ledger = not database
         client = next(world.ledger.clients)
-        self.process = world.start(*place.enter, *program or ["node", E2E / "connectors/pool.js"], port, rate,
-                                   client * 10**9, *[database] * bool(database),
-                                   env=None if program else {**need_npm("mysql2@3"), "QUERY_TIMEOUT_MS": str(query_timeout * 1000)},
-                                   log=subprocess.PIPE)
+        program = program or need_node_program(E2E / "connectors/pool.js", "mysql2")
+        self.process = world.start(*place.enter, *program, port, rate, client * 10**9, *[database] * bool(database),
+                                   env={"QUERY_TIMEOUT_MS": str(query_timeout * 1000)}, log=subprocess.PIPE)
         world.background(self.read, client)
         self.wait_commits()
 

@@ -28,8 +28,8 @@ func main() {
 		history = append(history, porcupine.Operation{Input: each, Call: each.Began, Return: each.Ended})
 	}
 	register := porcupine.Model{
-		Init: func() interface{} { return int64(0) },
-		Step: func(content, input, _ interface{}) (bool, interface{}) {
+		Init: func() any { return int64(0) },
+		Step: func(content, input, _ any) (bool, any) {
 			each := input.(operation)
 			return each.Writes || each.Value == content.(int64), each.Value
 		},

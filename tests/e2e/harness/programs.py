@@ -2,6 +2,7 @@
 import fcntl
 import functools
 import hashlib
+import json
 import os
 import re
 import shutil
@@ -13,6 +14,13 @@ import pytest
 E2E = Path(__file__).resolve().parent.parent
 SOURCES = E2E.parent.parent
 BUILD = Path(os.environ.get("BUILD", ".")).resolve()
+
+# For each toolchain of the test clients: its oldest accepted version, and the arguments that make it print its own.
+# Java names the version of its compiler, which a mere runtime does not have.
+TOOLCHAINS = {"go": ("1.27", "version"), "java": ("25", "--describe-module", "jdk.compiler"),
+              "mvn": ("3.10", "--batch-mode", "--version"), "node": ("26", "--version")}
+NPM_PACKAGES = {"@powersync/mysql-zongji": "0.6.2", "@solashi/go-mysql-binlog-node": "0.0.6", "@vlasky/zongji": "0.9.0",
+                "mariadb": "3.5.6", "mysql2": "3.27.0"}
 
 
 def built(name):
@@ -62,6 +70,19 @@ def need_program(name, *trial):
             pytest.skip(f"{name} cannot run here: {done.stderr.strip()[:200]}")
 
 
+def need_toolchain(name):
+    """Skips the test unless this program of TOOLCHAINS is there and new enough. Returns the version that is required."""
+    def numbers(version):
+        return [int(number) for number in version.split(".")]
+
+    required, *arguments = TOOLCHAINS[name]
+    said = shutil.which(name) and subprocess.run([name, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+    found = re.search(r"\d+(\.\d+)*", said or "")
+    if not found or numbers(found[0]) < numbers(required):
+        pytest.skip(f"{name} {required} or later is needed, but this machine has {found[0] if found else 'none that works'}")
+    return required
+
+
 def servers_cache():
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast/servers"
     return Path(os.environ.get("HOLDFAST_SERVERS") or cache)
@@ -72,13 +93,18 @@ def clients_cache():
     return servers_cache() / "clients"
 
 
-def need_npm(package):
-    """Installs NAME@VERSION beside the servers, or skips the test. Returns the environment in which node finds it."""
-    need_program("node", "--version")
+def need_node_program(source, package):
+    """Returns the command that runs a file which imports one of NPM_PACKAGES. Skips the test if the package is missing."""
+    manifest = json.dumps({"type": "module", "engines": {"node": f">={need_toolchain('node')}"},
+                           "dependencies": {package: NPM_PACKAGES[package]}})
     need_program("npm")
-    home = install_once(package.rpartition("@")[0].rpartition("/")[2], package, lambda home: [
-        "npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", home, package])
-    return {"NODE_PATH": str(home / "node_modules")}
+
+    def install(home):
+        shutil.copy(source, home)  # a module finds only the packages that are installed beside it
+        (home / "package.json").write_text(manifest)
+        return ["npm", "install", "--silent", "--no-audit", "--no-fund"]
+
+    return ["node", install_once(source.stem, (manifest, source.read_text()), install) / source.name]
 
 
 def install_once(name, key, install):
@@ -100,8 +126,8 @@ def install_once(name, key, install):
 
 def need_maven(name, *artifacts):
     """Installs GROUP:ARTIFACT:VERSION with all dependencies, or skips the test. Returns their class path."""
-    need_program("java", "--describe-module", "jdk.compiler")
-    need_program("mvn")
+    need_toolchain("java")
+    need_toolchain("mvn")
 
     def install(home):
         dependencies = "".join("<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>"
@@ -116,20 +142,19 @@ def need_maven(name, *artifacts):
 
 def need_go_package(package):
     """Installs the program PATH@VERSION, or skips the test. Returns its directory."""
-    need_program("go", "version")
-    path = package.partition("@")[0]
+    go, path = need_toolchain("go"), package.partition("@")[0]
     # "go install" would also need the list of all versions, which some proxies do not serve.
     return install_once(path.rpartition("/")[2], package, lambda home: [
-        "sh", "-ec", f"rm -f go.mod; go mod init program; go get {package}; go build {path}"])
+        "sh", "-ec", f"rm -f go.mod; go mod init program; go mod edit -go={go}; go get {package}; go build {path}"])
 
 
 def need_go_program(source, module):
     """Builds a file that uses MODULE@VERSION, and returns the program. Skips the test if the module is missing."""
-    need_program("go", "version")
+    go = need_toolchain("go")
 
     def install(home):
         shutil.copy(source, home / "main.go")
-        return ["sh", "-ec", f"rm -f go.mod; go mod init program; go get {module}; go mod tidy"]
+        return ["sh", "-ec", f"rm -f go.mod; go mod init program; go mod edit -go={go}; go get {module}; go mod tidy"]
 
     home = install_once(source.stem, (module, source.read_text()), install)
     subprocess.run(["go", "build", "-o", "program"], cwd=home, check=True)

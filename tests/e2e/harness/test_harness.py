@@ -7,6 +7,7 @@ import pytest
 
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, now, wait_for, wait_until
 from harness.binlog import check_copy
+from harness.programs import need_toolchain
 from harness.sql import Session
 
 
@@ -169,3 +170,20 @@ def test_slow_disks_delay_the_syncs_of_servers_and_nodes(world):
     disks.slow(0.001)
     source.sql("; ".join(f"INSERT INTO hf_load.t VALUES ({n})" for n in range(200)))
     assert disks.delayed_syncs() >= 200 * 4, "the redo log, the binlog, and a majority of the nodes"
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("script, verdict", [
+    ("echo Apache Maven 3.10.0", "accepted"), ("echo Apache Maven 4.0.0", "accepted"),
+    ("echo Apache Maven 3.9.16", "mvn 3.10 or later is needed, but this machine has 3.9.16"),
+    ("exit 1", "mvn 3.10 or later is needed, but this machine has none that works")])
+def test_only_a_missing_or_old_toolchain_skips_a_test(tmp_path, monkeypatch, script, verdict):
+    (tmp_path / "mvn").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "mvn").chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    try:
+        need_toolchain("mvn")
+    except pytest.skip.Exception as skipped:
+        assert skipped.msg == verdict
+    else:
+        assert verdict == "accepted"

@@ -1,5 +1,6 @@
 // Runs canal's parser with the properties of an instance: java Canal.java FILE.properties
 // Prints each row change as a line of JSON, in the shape that Debezium uses. All values are strings.
+import module java.base;
 import com.alibaba.fastjson2.JSON;
 import com.alibaba.otter.canal.common.AbstractCanalLifeCycle;
 import com.alibaba.otter.canal.filter.aviater.AviaterRegexFilter;
@@ -8,9 +9,6 @@ import com.alibaba.otter.canal.parse.index.MemoryLogPositionManager;
 import com.alibaba.otter.canal.parse.support.AuthenticationInfo;
 import com.alibaba.otter.canal.protocol.CanalEntry.*;
 import com.alibaba.otter.canal.sink.CanalEventSink;
-import java.io.FileReader;
-import java.net.InetSocketAddress;
-import java.util.*;
 
 public class Canal extends AbstractCanalLifeCycle implements CanalEventSink<List<Entry>> {
     static Map<String, String> row(List<Column> columns) {
@@ -24,11 +22,11 @@ public class Canal extends AbstractCanalLifeCycle implements CanalEventSink<List
             try {
                 if (entry.getEntryType() != EntryType.ROWDATA) continue;
                 for (RowData data : RowChange.parseFrom(entry.getStoreValue()).getRowDatasList()) {
-                    System.out.println(JSON.toJSONString(Map.of(
+                    IO.println(JSON.toJSONString(Map.of(
                         "source", Map.of("table", entry.getHeader().getTableName()), "op", "change",
                         "before", row(data.getBeforeColumnsList()), "after", row(data.getAfterColumnsList()))));
                 }
-            } catch (java.io.IOException error) {
+            } catch (IOException error) {
                 throw new RuntimeException(error);
             }
         }
@@ -37,7 +35,7 @@ public class Canal extends AbstractCanalLifeCycle implements CanalEventSink<List
 
     public void interrupt() {}
 
-    public static void main(String[] arguments) throws Exception {
+    void main(String[] arguments) throws Exception {
         Properties p = new Properties();
         p.load(new FileReader(arguments[0]));
         String[] address = p.getProperty("canal.instance.master.address").split(":");
@@ -50,7 +48,7 @@ public class Canal extends AbstractCanalLifeCycle implements CanalEventSink<List
         MemoryLogPositionManager positions = new MemoryLogPositionManager();
         positions.start();
         parser.setLogPositionManager(positions);
-        parser.setEventSink(new Canal());
+        parser.setEventSink(this);
         parser.start();
     }
 }

@@ -6,15 +6,13 @@ import org.apache.flink.cdc.connectors.mysql.table.StartupOptions;
 import org.apache.flink.cdc.debezium.JsonDebeziumDeserializationSchema;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
-public class Flink {
-    public static void main(String[] arguments) throws Exception {
-        MySqlSource<String> source = BUILDER
-            .startupOptions(arguments.length > 0 ? StartupOptions.timestamp(Long.parseLong(arguments[0]))
-                                                 : StartupOptions.initial())
-            .splitSize(500).deserializer(new JsonDebeziumDeserializationSchema()).build();
-        StreamExecutionEnvironment flink = StreamExecutionEnvironment.createLocalEnvironment(2);
-        flink.enableCheckpointing(1000);
-        flink.fromSource(source, WatermarkStrategy.noWatermarks(), "inventory").print().setParallelism(1);
-        flink.execute();
-    }
+void main(String[] arguments) throws Exception {
+    MySqlSource<String> source = BUILDER
+        .startupOptions(arguments.length > 0 ? StartupOptions.timestamp(Long.parseLong(arguments[0]))
+                                             : StartupOptions.initial())
+        .splitSize(500).deserializer(new JsonDebeziumDeserializationSchema()).build();
+    StreamExecutionEnvironment flink = StreamExecutionEnvironment.createLocalEnvironment(2);
+    flink.enableCheckpointing(1000);
+    flink.fromSource(source, WatermarkStrategy.noWatermarks(), "inventory").print().setParallelism(1);
+    flink.execute();
 }

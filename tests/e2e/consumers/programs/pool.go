@@ -5,7 +5,7 @@ package main
 import (
 	"database/sql"
 	"fmt"
-	"math/rand"
+	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
@@ -45,13 +45,13 @@ func main() {
 	pool.SetMaxIdleConns(10)
 	rate, _ := strconv.ParseFloat(os.Args[2], 64)
 	for id, _ := strconv.Atoi(os.Args[3]); ; id++ {
-		go func(id int) {
+		go func() {
 			began, outcome := now(), "ok"
 			if err := commit(pool, id); err != nil {
 				outcome = strings.Join(strings.Fields(err.Error()), "_")
 			}
 			fmt.Printf("%d %f %f %s\n", id, began, now(), outcome)
-		}(id)
+		}()
 		time.Sleep(time.Duration(rand.ExpFloat64() / rate * float64(time.Second)))
 	}
 }
