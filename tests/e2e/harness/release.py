@@ -44,6 +44,16 @@ def unpack(world, pattern):
     return world.dir / tarball.name.removesuffix(".tar.gz")
 
 
+def elf_files(tree):
+    return [path for path in sorted(tree.rglob("*"))
+            if path.is_file() and not path.is_symlink() and path.read_bytes().startswith(b"\x7fELF")]
+
+
+def work_of(cpu):
+    """Returns the directory that has the sysroot and the build for this processor."""
+    return released("work/amd64" if cpu == "x86_64" else "work/arm64")
+
+
 def need_root():
     if os.getuid() != 0:
         pytest.skip("this test needs root")

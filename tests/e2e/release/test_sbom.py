@@ -6,7 +6,7 @@ import re
 import pytest
 
 from harness.programs import need_pypi
-from harness.release import VERSION, released, unpack
+from harness.release import VERSION, elf_files, released, unpack, work_of
 
 pytestmark = [pytest.mark.full, pytest.mark.parametrize("cpu", ["x86_64", "aarch64"])]
 
@@ -37,25 +37,35 @@ def has_checksum_of(package, path):
 
 def test_it_names_the_libraries_and_the_compiler_of_each_program(world, cpu):
     sbom, tree = Sbom(cpu), unpack(world, f"*-linux-{cpu}.tar.gz")
-    programs = {f"/{path.relative_to(tree)}": path for path in tree.rglob("*")
-                if path.is_file() and not path.is_symlink() and path.read_bytes().startswith(b"\x7fELF")}
+    programs = {f"/{path.relative_to(tree)}": path for path in elf_files(tree)}
     assert programs.keys() == sbom.related("CONTAINS").keys()
-    [gcc] = [package["versionInfo"] for package in sbom.packages.values() if package["name"].startswith("gcc-")]
+    versions = {package["name"]: package["versionInfo"] for package in sbom.packages.values()}
+    clang = "clang version {} ({})".format(*re.fullmatch(r"\d+:(.*)-(.*)", versions["clang-22"]).groups())
     for name, path in programs.items():
         assert has_checksum_of(sbom.related("CONTAINS")[name], path)
         elf = world.run("readelf", "--wide", "--dynamic", "--syms", path, quiet=True).out
         defined = set(re.findall(r"(?m) \d+ (\w+)$", elf))
         assert sbom.related("STATIC_LINK", name).keys() == {library for library in FUNCTIONS if FUNCTIONS[library] in defined}
         assert sbom.related("DYNAMIC_LINK", name).keys() == {PACKAGES[so] for so in re.findall(r"Shared library: \[(.*)\]", elf)}
-        assert f"GCC: (Debian {gcc.partition('cross')[0]})".encode() in path.read_bytes()
+        assert clang.encode() in path.read_bytes()
+        assert f"GCC: (Debian {versions['libgcc-12-dev']})".encode() in path.read_bytes()  # from crtbeginS.o
     assert sbom.related("DEPENDS_ON", "holdfast") == sbom.related("DYNAMIC_LINK")
+
+
+def test_the_linker_has_read_nothing_that_is_installed_on_the_build_machine(cpu):
+    """The SBOM describes the packages in the sysroot, so even the runtime objects have to come from there."""
+    build = work_of(cpu) / "build"
+    loaded = [(build / path).resolve() for file in build.glob("holdfast*.map")
+              for path in re.findall(r"(?m)^LOAD (\S+)$", file.read_text())]
+    assert {"Scrt1.o", "crtbeginS.o", "libgcc.a"} <= {path.name for path in loaded}
+    assert [path for path in loaded if not path.is_relative_to(build.parent)] == []
 
 
 def test_the_static_libraries_agree_with_their_origins_and_notices(world, cpu):
     libraries = Sbom(cpu).related("STATIC_LINK")
     notices = unpack(world, f"*-linux-{cpu}.tar.gz") / "usr/share/doc/holdfast"
     assert libraries.keys() == FUNCTIONS.keys() and len(libraries) == len(list(notices.glob("lib*.txt")))
-    sysroot = released(f"work/{'amd64' if cpu == 'x86_64' else 'arm64'}/sysroot")
+    sysroot = work_of(cpu) / "sysroot"
     origins = {path.name: path for path in [*sysroot.glob("packages/*"), *sysroot.glob("sources/*"),
                                             *unpack(world, f"holdfast-{VERSION}.tar.gz").glob("third-party/*")]}
     for name, library in libraries.items():
