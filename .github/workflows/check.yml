@@ -14,16 +14,17 @@ concurrency:
 
 jobs:
   check:
-    name: Debian ${{ matrix.debian }} ${{ matrix.parts }}
+    name: ${{ matrix.image }} ${{ matrix.parts }}
     runs-on: ubuntu-latest
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        debian: [12, 13]
-        parts: ["", sweeps sanitizers]
+        # Debian's GCC is too old, so tools/check installs Clang 22 in the first two.
+        image: ["debian:12", "debian:13", "gcc:16"]
+        parts: ["", sweeps sanitizers clang]
     container:
-      image: debian:${{ matrix.debian }}
+      image: ${{ matrix.image }}
       # The tests create network namespaces and loop mounts, and leave orphans for init to reap.
       options: --init --privileged
     steps:
@@ -32,12 +33,12 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends bzip2 ca-certificates git
           git config --system safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - name: Install micromamba, which provides MySQL 8.4 and MinIO
-        uses: mamba-org/setup-micromamba@v2
+      - name: Install micromamba, which provides Python, MySQL 8.4 and MinIO
+        uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: tools/check ${{ matrix.parts }}

@@ -36,7 +36,7 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends bzip2 ca-certificates git
           git config --system safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -54,7 +54,7 @@ jobs:
         run: |
           packaging/release /tmp/release
           echo "digest=$(sha256sum </tmp/release/SHA256SUMS)" >>"$GITHUB_OUTPUT"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: |
@@ -79,7 +79,7 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends bzip2 ca-certificates git
           git config --system safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -94,7 +94,12 @@ jobs:
       - name: Build the previous release, for the test of an upgrade
         run: |
           git worktree add --detach /tmp/previous-source "$(sed '/^#/d' tests/previous-release)"
+          /tmp/previous-source/tools/dev/deps install release
           /tmp/previous-source/packaging/release /tmp/previous amd64
+      - name: Install micromamba, which provides Python and MySQL up to 8.4
+        uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
       - name: Test the release
         env:
           HOLDFAST_RELEASE: /tmp/release
@@ -108,7 +113,7 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - name: Check that the files are those of the build
@@ -117,14 +122,14 @@ jobs:
         run: |
           [ "$(sha256sum <SHA256SUMS)" = "$DIGEST" ]
           sha256sum --check SHA256SUMS
-      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - uses: sigstore/cosign-installer@881c63bd87e38389154debd8331404ce7ca8a3ab # v4.1.4
       - name: Sign the checksums, and verify them as a user would
         run: |
           cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
           cosign verify-blob --bundle SHA256SUMS.sigstore.json \
             --certificate-identity "$GITHUB_SERVER_URL/$GITHUB_WORKFLOW_REF" \
             --certificate-oidc-issuer https://token.actions.githubusercontent.com SHA256SUMS
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: signature
           path: SHA256SUMS.sigstore.json
@@ -141,7 +146,7 @@ jobs:
     env:
       REGISTRY: ${{ vars.REGISTRY }}
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - name: Check that the files are those of the build
@@ -150,7 +155,7 @@ jobs:
         run: |
           [ "$(sha256sum <SHA256SUMS)" = "$DIGEST" ]
           sha256sum --check SHA256SUMS
-      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - uses: sigstore/cosign-installer@881c63bd87e38389154debd8331404ce7ca8a3ab # v4.1.4
       - name: Build the image from the source tarball, and check that its programs start
         run: |
           version=${GITHUB_REF_NAME#v}
@@ -176,7 +181,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           pattern: "{release,signature}"
           merge-multiple: true
