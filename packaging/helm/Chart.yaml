@@ -2,6 +2,6 @@
 apiVersion: v2
 name: holdfast
 description: The nodes of a zero-loss binlog tier for MySQL and MariaDB
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 kubeVersion: ">=1.27.0-0"
