@@ -7,8 +7,8 @@
 #include <inttypes.h>
 
 #define MSG_UPGRADE_FIRST \
-    "%s: this data directory still has the format of Holdfast 0.3 or older; upgrade to 0.4 first, one version at a time. " \
-    "Run 0.4 on all nodes until SHOW STATUS has had Holdfast_feature_level 3 for a minute"
+    "%s: this data directory still has the feature level of Holdfast 0.4 or older; upgrade to 0.5 first, one version at a time. " \
+    "Run 0.5 on all nodes until SHOW STATUS has Holdfast_feature_level 4 on each of them"
 
 /* The feature level (see level.h) is in the snapshot's state and in the MEMBER entries after it; of
  * other entries only the headers are read. An uncommitted entry counts too: its proposer knew that
@@ -22,13 +22,13 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
     int rv = s ? state_decode(&c, &state) : 0;
     uint32_t level = state ? state->members.level : 0;
     state_free(state);
-    bool has_lower_level = false;
+    bool began_before_oldest = false;
     for (size_t i = 0; i < found->n && !rv && level <= ours; i++) {
         const struct wal_record *r = &found->records[i];
         struct entry_head head;
         struct entry_member m = {};
         rv = r->type == RAFT_COMMAND ? entry_read(r->data, r->len, &head, &c) : E_NOTFOUND;
-        has_lower_level |= !rv && head.level < LEVEL_OLDEST;
+        began_before_oldest |= !rv && head.level < LEVEL_PRESENT_LAYOUTS;
         if (!rv && r->index > rio_snapshot_index(rio) && state_entry_is_obsolete(&head, c)) {
             rv = E_OBSOLETE;
         }
@@ -41,7 +41,8 @@ int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct err
         /* A malformed entry is reported where it is applied. */
         rv = rv == E_VERSION || rv == E_OBSOLETE ? rv : 0;
     }
-    if (rv == E_OBSOLETE || (has_lower_level && level < LEVEL_OLDEST)) {
+    /* A new cluster has not stored a level yet, so only its entries show who has written them. */
+    if (rv == E_OBSOLETE || (level ? level < LEVEL_OLDEST : began_before_oldest)) {
         return err_set(em, E_VERSION, MSG_UPGRADE_FIRST, data_dir);
     }
     if (rv == E_VERSION) {

@@ -205,7 +205,7 @@ static uint64_t find_departed_member(const struct control *control)
 
 bool old_secrets_have_missed_removal(const struct control *control)
 {
-    return cluster_level(control->cluster) >= LEVEL_OLD_SECRETS && find_departed_member(control);
+    return find_departed_member(control) != 0;
 }
 
 void old_secrets_put_removal(const struct control *control, struct buf *entry)
@@ -228,6 +228,7 @@ enum marking { MARK_ALL, MARK_ACCOUNTS, MARK_NOTHING, MARKINGS };
 static bool build_old_secrets(struct control *control, const void *what, struct reply *reply,
                               struct buf *entry)
 {
+    (void)reply;
     enum marking marking = *(const enum marking *)what;
     struct record_old_secrets before = marks_open(control);
     struct record r = {.kind = RECORD_OLD_SECRETS,
@@ -244,9 +245,6 @@ static bool build_old_secrets(struct control *control, const void *what, struct 
             marks_add(&r.old_secrets, s);
         }
         r.old_secrets.member = is_old ? before.member : r.old_secrets.member;
-    }
-    if (cluster_level(control->cluster) < LEVEL_OLD_SECRETS) {
-        return reply_fail(reply, ERROR_not_supported, "not all members have been upgraded yet");
     }
     passwords_put_record(control, &r, entry);
     return true;

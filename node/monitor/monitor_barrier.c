@@ -52,8 +52,7 @@ static struct barrier_facts barrier_collect(const struct monitor *m, uint32_t se
                        m->answered_at > b->guardless_since + RESTART_MS * ENV_MS;
     bool has_proof = b->tested_server == server_id &&
                      b->tested_order == servers_barrier(state, server_id).order;
-    return (struct barrier_facts){.is_managed = state_mode(state) == MODE_MANAGED &&
-                                                cluster_level(m->cluster) >= LEVEL_BARRIER,
+    return (struct barrier_facts){.is_managed = state_mode(state) == MODE_MANAGED,
                                   .has_gate = status.startup == STARTUP_GATE,
                                   .server = status.state,
                                   .is_followed = feeds_followed(monitor_feeds(m)) == server_id,
@@ -134,7 +133,7 @@ void monitor_tend_barriers(void *monitor)
     const struct record_server *s;
     barrier_note_unproven(m);
     barrier_note_guardless(m);
-    if (!m->leading || m->stopped || cluster_level(m->cluster) < LEVEL_BARRIER) {
+    if (!m->leading || m->stopped) {
         return;
     }
     for (size_t at = 0;

@@ -370,12 +370,9 @@ static void find_missing_barrier(const struct control *control, const char *addr
             "Protect the source again", address);
     } else if (b.unproven_s < BARRIER_PROOF_S) {
         return;
-    } else if (cluster_level(control->cluster) < LEVEL_BARRIER) {
-        add_missing_barrier(list, address, "a node still runs an older version")->action =
-            "Finish the upgrade of the nodes";
     } else if (!b.guard.is_known) {
         add_missing_barrier(list, address, "its guard is not connected to the leader")->action =
-            "Upgrade Holdfast on the source's host, and check that its guard runs and reaches every node";
+            "Check that the guard runs on the source's host, and reaches every node";
     } else if (!b.guard.process) {
         problem_advise(add_missing_barrier(list, address, "the server has not loaded the library"),
                        MSG_RESTART_FOR_BARRIER, "holdfast switchover");

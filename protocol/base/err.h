@@ -35,7 +35,7 @@
     X(TLS, -21, "TLS failure") \
     X(BUSY, -22, "busy") \
     X(CONTRADICTION, -23, "histories contradict each other") \
-    X(OBSOLETE, -24, "it has the format of Holdfast 0.3; finish the upgrade to 0.4 first")
+    X(OBSOLETE, -24, "it has the format of Holdfast 0.3 or older; upgrade one version at a time")
 
 enum err {
     E_OK = 0,

@@ -29,12 +29,11 @@
 #endif
 
 enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
-/* The level of version 0.4, the oldest from which a cluster upgrades. */
-enum { LEVEL_OLDEST = 3 };
-/* From this level on, every member can feed a barrier, so one may be armed. */
-enum { LEVEL_BARRIER = 4 };
-/* From this level on, the cluster remembers which secrets are to be replaced. */
-enum { LEVEL_OLD_SECRETS = 4 };
+/* The level of version 0.5, the oldest from which a cluster upgrades. */
+enum { LEVEL_OLDEST = 4 };
+/* Entries have had their present layouts since this level. Version 0.5 writes the first entries of
+ * a new cluster at this level, and version 0.4 wrote them at the one below. */
+enum { LEVEL_PRESENT_LAYOUTS = 3 };
 
 enum {
     /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot

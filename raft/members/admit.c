@@ -237,8 +237,8 @@ bool cluster_admit(const struct cluster *c, const struct message_hello *h,
         return message_refuse(
             why, REFUSAL_LEVEL,
             "node %" PRIu64
-            " has the feature level of Holdfast 0.3 or older, and cannot be in one cluster with node %" PRIu64
-            ": upgrade all nodes to 0.4 first",
+            " has the feature level of Holdfast 0.4 or older, and cannot be in one cluster with node %" PRIu64
+            ": upgrade all nodes to 0.5 first",
             h->from, c->id);
     }
     if (!c->started || !core_members(c->core)->n) {

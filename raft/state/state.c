@@ -1010,7 +1010,7 @@ static int state_apply_body(struct state *s, struct cur body, struct state_effec
 
 bool state_entry_is_obsolete(const struct entry_head *head, struct cur body)
 {
-    if (head->level >= LEVEL_OLDEST) {
+    if (head->level >= LEVEL_PRESENT_LAYOUTS) {
         return false;
     }
     if (head->kind != ENTRY_RECORD) {

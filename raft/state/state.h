@@ -130,8 +130,8 @@ struct state *state_new(void);
 void state_free(struct state *s);
 /* The feature level at which entries are written. A new cluster has not stored one yet. */
 uint32_t state_level(const struct state *s);
-/* Does this entry have a layout from before LEVEL_OLDEST? A lower level alone does not tell:
- * version 0.4 writes the first entries of each new cluster at level 2. */
+/* Does this entry have a layout from before LEVEL_PRESENT_LAYOUTS? A lower level alone does not
+ * tell: a log that version 0.4 began may still have its first entries, which are of level 2. */
 bool state_entry_is_obsolete(const struct entry_head *head, struct cur body);
 
 /* Applies an entry, and fills in its effect. E_MALFORMED, E_VERSION, E_TOOBIG, E_CORRUPT: this

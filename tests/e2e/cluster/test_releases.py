@@ -15,7 +15,7 @@ from harness.sql import Session
 
 SAMPLES = [pytest.param(path, id=f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
            for path in sorted(SOURCES.glob("tests/samples/release-*/*.tar.xz"))]
-TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith(("release-0.2.", "release-0.3."))]
+TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith(("release-0.2.", "release-0.3.", "release-0.4."))]
 
 pytestmark = pytest.mark.quick
 
@@ -44,32 +44,29 @@ def test_an_older_data_directory_is_refused_and_left_unchanged(world, sample):
     before = content()
     node.start(wait=False)
     assert node.wait_exit() == 2
-    assert "upgrade to 0.4 first" in node.log_text()
+    assert "upgrade to 0.5 first" in node.log_text()
     assert content() == before
 
 
 @pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample not in TOO_OLD])
 def test_a_node_starts_with_the_data_directory(world, sample):
-    check_directory(world, *node_with(world, sample), code="delayed")
+    check_directory(world, *node_with(world, sample))
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample.id.startswith("release-0.3.")])
+@pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample.id.startswith("release-0.4.")])
 def test_a_refused_data_directory_works_after_the_previous_release_has_run(world, sample):
     cluster, node = node_with(world, sample)
     node.start(wait=False)
     assert node.wait_exit() == 2
     with Previous(world).programs():
         cluster.start()
-        cluster.wait_variable("feature_level", "^3$")
-    wait_until(lambda: not node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True, check=False).status, 60,
-               "the snapshot has the present format")
+        cluster.wait_variable("feature_level", "^4$")
     node.kill()
-    check_directory(world, cluster, node, code="text")  # version 0.3 has stored a sentence
+    check_directory(world, cluster, node)
 
 
-def check_directory(world, cluster, node, code):
-    """`code` is that of the finding about the delayed replica."""
+def check_directory(world, cluster, node):
     cluster.start()
 
     def listed(command, *fields):
@@ -90,7 +87,7 @@ def check_directory(world, cluster, node, code):
         assert [servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")] == [
             0, "yes", 3600, 7]
         assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
-        assert (servers["replica"]["Server_id"], "replication", code) in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
+        assert (servers["replica"]["Server_id"], "replication", "delayed") in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
 
     check_servers()
     assert [name for name, state in listed("backup list", "id", "state") if state == "external"] == ["sunday"]

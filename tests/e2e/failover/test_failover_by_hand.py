@@ -9,7 +9,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.test_upgrade import Previous
 from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, Reader,
                      flavours, holds_for, printed, rounds, substitute, wait_for, wait_until)
 from harness.binlog import check_copy
@@ -232,26 +231,6 @@ def test_one_source_after_the_other_is_lost(world):
     site = Site(world)
     for number in rounds(4):
         fail_over(site, number + 2, is_listed=number % 2 == 0)
-
-
-@flavours(full=BOTH)
-def test_an_upgraded_cluster_says_that_it_no_longer_follows_automatically(world):
-    with Previous(world).programs():
-        site = Site(world)
-        site.cluster.holdfast("setting", "set", "follow=auto")
-        site.follow(site.source, site.second)
-    for node in site.cluster:
-        node.stop()
-        node.start()
-        site.commit_some(10)
-
-    def warnings():
-        return [p for p in site.cluster.json("status")["problems"] if (p["kind"], p["subject"]) == ("risky_setting", "follow")]
-
-    site.run_as_printed(wait_until(warnings)[0]["command"])
-    site.cluster.wait_protected()
-    site.commit_some(10)
-    assert not warnings()
 
 
 @flavours(full=MARIADB, soak=NEWEST)

@@ -1,13 +1,8 @@
 """Managed mode refuses MySQL 5.7 and several GTID domains, and a managed cluster that has them leaves the mode."""
-import os
-from pathlib import Path
-
-import pytest
-
 from failover.test_modes import AS_OPS, Shop, problems
 from gate import test_gate_token
-from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, Topology, Unattended, flavours, holds_for, programs,
-                     wait_for, wait_until)
+from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, Topology, Unattended, flavours, holds_for, wait_for,
+                     wait_until)
 
 STRAY = 10  # the limit in docs/modes.md
 
@@ -154,36 +149,4 @@ def test_a_switchover_ends_before_the_cluster_falls_back(world):
     wait_fallback(topology, lambda: write_both(new))  # status says so with manual failover too
     accept_protected_mode(cluster)
     old.catch_up(new)
-    topology.check_all_equal()
-
-
-@flavours(full=[MARIADB, MYSQL_5_7])
-def test_a_cluster_of_the_previous_release_falls_back_under_its_first_upgraded_leader(world):
-    previous = Path(os.environ.get("HOLDFAST_PREVIOUS") or pytest.skip("HOLDFAST_PREVIOUS is not set")).resolve()
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(programs, "BUILD", previous)
-        topology = Unattended(world, settings=["waive=one_domain"])
-    cluster, source = topology.cluster, topology.source
-    step = (lambda: write_both(source)) if source.is_mariadb else lambda: None
-    topology.load()
-    step()
-    upgraded, old = cluster.followers()[0], cluster.leader()
-    upgraded.stop()
-    upgraded.start()
-    wait_until(lambda: cluster.holdfast("member", "lead", upgraded.id, check=False).status == 0)
-    wait_fallback(topology, step)
-    wait_for(lambda: old.variables()["mode"], "protected")
-    with pytest.MonkeyPatch.context() as patch:  # the gates and this command are still those of the previous release
-        patch.setattr(programs, "BUILD", previous)
-        check_restarts(topology)
-        step()
-        cluster.refused("setting_conflict", "source", "manage", *AS_OPS)
-    accept_protected_mode(cluster)
-
-    topology.switch_off(source)
-    topology.promote()
-    topology.wait_writes()
-    topology.switch_on(source)
-    source.wait_up()
-    topology.ops("rejoin", source)
     topology.check_all_equal()

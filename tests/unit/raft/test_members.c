@@ -295,12 +295,12 @@ static enum refusal refusal_of(struct cluster *c, const char *cluster, uint64_t 
 }
 
 /* A node without a log admits every member that it was told of, but not one of this version. */
-static void a_member_of_version_0_3_is_refused(void)
+static void a_member_of_version_0_4_is_refused(void)
 {
     struct cluster *c = cluster_of_one();
     struct message_refusal why = {.why = REFUSAL_OTHER};
     c->started = false;
-    UNIT_TRUE(!cluster_admit(c, &(struct message_hello){.level = 2, .from = 5, .to = 1}, &why));
+    UNIT_TRUE(!cluster_admit(c, &(struct message_hello){.level = 3, .from = 5, .to = 1}, &why));
     UNIT_INT(why.why, REFUSAL_LEVEL);
     cluster_end(c);
 }
@@ -543,7 +543,7 @@ UNIT_MAIN("members", UNIT_TEST(a_member_with_a_plan_counts_once),
           UNIT_TEST(a_counter_is_given_once), UNIT_TEST(an_id_is_retired_for_good),
           UNIT_TEST(it_comes_back_from_the_manifest), UNIT_TEST(a_change_is_read_and_nothing_else),
           UNIT_TEST(what_is_contradicted_is_not_committed),
-          UNIT_TEST(a_member_of_version_0_3_is_refused),
+          UNIT_TEST(a_member_of_version_0_4_is_refused),
           UNIT_TEST(only_what_is_committed_is_the_last_word), UNIT_TEST(a_member_is_taken_in),
           UNIT_TEST(a_replaced_directory_is_not_taken_in_again),
           UNIT_TEST(no_directory_is_planned_that_gets_no_counter),

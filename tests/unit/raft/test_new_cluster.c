@@ -42,7 +42,8 @@ struct variation {
     bool empty, retired, replaced, strange;
     uint32_t level;                  /* the cluster's feature level */
     bool snapshot;                   /* a snapshot covers the whole log */
-    const struct record *old_record; /* the log has it at level 2, before the level rises */
+    const struct record *old_record; /* the log has it before the level rises */
+    uint32_t old_level;              /* the level of that entry */
 };
 
 static const struct rio_handler no_handler = {};
@@ -109,7 +110,7 @@ static void put_log(struct rio *rio, const struct variation *v)
     if (v->old_record) {
         buf_init(&b, ENTRY_MAX);
         entry_put_record(&b, v->old_record);
-        entry_set_level(&b, 2);
+        entry_set_level(&b, v->old_level);
         put(rio, &b);
     }
     if (v->level) {
@@ -400,7 +401,7 @@ static void a_newer_level_is_refused(void)
     CU_ASSERT_TRUE_FATAL(FEATURE_LEVEL == 4);
     refused(&(struct variation){.level = 5}, E_VERSION, text);
     refused(&(struct variation){.level = 5, .snapshot = true}, E_VERSION, text);
-    refused(&(struct variation){.level = 3}, 0, "");
+    refused(&(struct variation){.level = 4}, 0, "");
     for (unsigned version = 0; version <= 5; version++) {
         struct entry_head head;
         struct cur body;
@@ -416,14 +417,20 @@ static void a_newer_level_is_refused(void)
     }
 }
 
-/* Version 0.4 writes the first entries of a new cluster at level 2, so most of those are valid. */
-static void only_what_needs_version_0_3_is_refused(void)
+static void a_cluster_below_the_oldest_level_is_refused(void)
 {
     static const struct record same = {.kind = RECORD_FENCE}, changed = {.kind = RECORD_CHECK};
-    const char *text = "upgrade to 0.4 first";
-    refused(&(struct variation){.old_record = &same, .level = 3}, 0, "");
-    refused(&(struct variation){.old_record = &same, .level = 2}, E_VERSION, text);
-    refused(&(struct variation){.old_record = &changed, .level = 3}, E_VERSION, text);
+    const char *text = "upgrade to 0.5 first";
+    refused(&(struct variation){.level = 3}, E_VERSION, text);
+    refused(&(struct variation){.level = 3, .snapshot = true}, E_VERSION, text);
+    /* These are new clusters of versions 0.4 and 0.5, which have not stored a level yet. */
+    refused(&(struct variation){.old_record = &same, .old_level = 2}, E_VERSION, text);
+    refused(&(struct variation){.old_record = &changed, .old_level = 3}, 0, "");
+    /* An upgraded cluster may still have older entries, which are valid if their layout is. */
+    refused(&(struct variation){.old_record = &same, .old_level = 2, .level = 4}, 0, "");
+    refused(&(struct variation){.old_record = &changed, .old_level = 3, .level = 4}, 0, "");
+    refused(&(struct variation){.old_record = &changed, .old_level = 2, .level = 4}, E_VERSION,
+            text);
 }
 
 /* ---- a crash at each call ---- */
@@ -654,6 +661,6 @@ static void nothing_is_lost_of_two(void)
 
 UNIT_MAIN("recover", UNIT_TEST(one_becomes_a_cluster), UNIT_TEST(what_the_snapshot_has_counts),
           UNIT_TEST(who_cannot_be_one_is_told), UNIT_TEST(a_newer_level_is_refused),
-          UNIT_TEST(only_what_needs_version_0_3_is_refused), UNIT_TEST(a_crash_at_any_call),
+          UNIT_TEST(a_cluster_below_the_oldest_level_is_refused), UNIT_TEST(a_crash_at_any_call),
           UNIT_TEST(a_power_loss_at_any_call), UNIT_TEST(a_call_that_fails),
           UNIT_TEST(it_says_what_may_be_lost_and_asks), UNIT_TEST(nothing_is_lost_of_two))
