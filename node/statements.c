@@ -397,7 +397,7 @@ static const struct sql_row rows[] = {
      "CHECK SERVER 7 HAS LOCK '5c1e07a2'"},
     {"ALTER SERVER",
      "server_id {STARTS|STARTED [AFTER CRASH] [WITH NEW DATA] [MAX_USER_CONNECTIONS n] | LEAVES | GATE ON|OFF | REFUSED [TO START] 'why' | CUT 'gtids' TABLES 'tables' | WROTE 'gtid' 'what' | CLOSES MAX_USER_CONNECTIONS n | "
-     "DURABILITY DURABLE|RELAXED|LOST 'note' | SET name = value, ... | CHECKED started AFTER starts | REJOINED | CLEAR MARKS|CUTS | READS FILTERED | CONDITION 'name' {PASSED | FOUND 'code' 'value' 'value', ... | 'text'}}",
+     "DURABILITY DURABLE|RELAXED|LOST 'note' | SET name = value, ... | CHECKED started AFTER starts | REJOINED | CLEAR MARKS|CUTS | READS FILTERED | CONDITION 'name' {PASSED | FOUND 'code' 'value' 'value', ...}}",
      SQL_ADMIN | ROLE_GATE, ON_LEADER, sql_alter_server,
      "record a fact about a database server; only for holdfast's own commands. The account gate_N may use the forms before SET, for server N",
      "ALTER SERVER 7 GATE OFF"},
@@ -418,9 +418,6 @@ static const struct sql_row rows[] = {
     {"SHOW ARCHIVE FILES", "[OLDEST | FROM era 'file']", SQL_ADMIN, ON_LOOP, sql_show_archive_files,
      "describe the next files that are to be archived; only for holdfast archive push",
      "SHOW ARCHIVE FILES"},
-    {"SHOW ARCHIVE BACKUPS", "", SQL_MONITOR, ON_LOOP, sql_show_external_backups,
-     "list the external backups; only for holdfast backup delete of version 0.4",
-     "SHOW ARCHIVE BACKUPS"},
     {"SHOW ARCHIVE MEMBERS", "", SQL_MONITOR, ON_LEADER, sql_show_archive_members,
      "show which member uploads to the archive, and the last error of each",
      "SHOW ARCHIVE MEMBERS"},

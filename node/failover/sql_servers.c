@@ -594,18 +594,13 @@ static void read_check(struct sql_call *call, struct server_change *change)
     if (!sql_read_public(call, "CONDITION", c->name, sizeof c->name)) {
         return;
     }
-    /* The commands of version 0.4 still store the check one_domain, which nothing reads. */
+    /* Version 0.4 may have stored the check one_domain, which `holdfast server clear` erases. */
     if (!check_find(c->name) && strcmp(c->name, "one_domain") != 0) {
         sql_fail(call, ERROR_invalid_argument, "unknown check '%s'", c->name);
     } else if (sql_take_word(call, "FOUND")) {
         read_findings(call, &c->found);
-    } else if (!sql_take_word(call, "PASSED")) {
-        /* `holdfast server clear` of version 0.4 sends an empty sentence instead of PASSED. */
-        struct finding_text sentence;
-        if (sql_read_text(call, "CONDITION", sentence.text, sizeof sentence.text) &&
-            sentence.text[0]) {
-            check_findings_add(&c->found, finding_of_text(FOUND_text, sentence.text));
-        }
+    } else {
+        sql_need_word(call, "PASSED");
     }
 }
 

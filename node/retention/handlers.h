@@ -28,7 +28,6 @@ void sql_forget_backup(struct sql_call *call);
 /* sql_backup_show.c */
 void sql_show_base_backups(struct sql_call *call);
 void sql_show_backup_id(struct sql_call *call);
-void sql_show_external_backups(struct sql_call *call);
 void sql_check_archived(struct sql_call *call);
 
 /* sql_capacity.c */

@@ -181,20 +181,3 @@ void sql_forget_backup(struct sql_call *call)
         sql_propose(call, build_forget, &backup, sizeof backup);
     }
 }
-
-void sql_show_external_backups(struct sql_call *call)
-{
-    const struct state *state = cluster_state(call->control->cluster);
-    struct table *t = table_for(ANSWER_EXTERNAL);
-    for (size_t i = 0; i < state->records.n; i++) {
-        const struct record *r = &state->records.all[i];
-        if (r->kind == RECORD_BACKUP && r->backup.name[0]) {
-            char since[SQL_TIME_SIZE];
-            sql_time_text(r->backup.since, since);
-            TABLE_ROW(t, r->backup.name, since);
-            table_printf(t, "%" PRIu64 "/%s", r->backup.era, r->backup.file);
-            table_text(t, r->backup.gtids);
-        }
-    }
-    reply_rows(call->reply, t);
-}

@@ -34,8 +34,6 @@
     "It may have the only correct data, so do not rebuild it until you know. To see both versions, and again after you have repaired or waived the difference"
 #define MSG_RETURN_OR_STAY \
     "A lost source now needs holdfast failover. To return, remove the cause and run holdfast source manage --auto or --manual. To stay in protected mode"
-#define MSG_NAME_ONE_SOURCE \
-    "Make your failover tool run holdfast source stop and holdfast source protect after a promotion. Then name only the current source; commits wait for a moment"
 #define MSG_REBUILD_ONLY_IF_SURE \
     "Repeat replica rejoin only if you have removed the cause. Otherwise save any data that only this server has, and rebuild it"
 #define MSG_REVERT_LOCAL_WRITE \
@@ -409,23 +407,6 @@ static void find_missing_proof(const struct control *control, const char *addres
 
 /* ---- settings of the source that do not break the promise ---- */
 
-/* Version 0.4 had the setting follow=auto, and its value stays in the state. An operator who relies
- * on it must find out before the next promotion, after which commits would wait. */
-static void find_removed_auto_follow(const struct state *state, const struct source_status *link,
-                                     struct problem_list *list)
-{
-    const char *follow = state_setting(state, "follow");
-    struct env_addr second;
-    if (follow && !strcmp(follow, "auto") && source_candidate(&state->source, 1, &second) &&
-        link->phase == SOURCE_STREAMING) {
-        problem_advise(
-            problem_add(
-                list, PROBLEM_risky_setting, "follow",
-                "follow=auto was removed, so the cluster does not follow a promoted server automatically"),
-            MSG_NAME_ONE_SOURCE, SOURCE_SET_COMMAND, link->addr.host, (unsigned)link->addr.port);
-    }
-}
-
 static void find_risky_settings(const struct control *control, const char *address,
                                 struct problem_list *list)
 {
@@ -780,7 +761,6 @@ void problems_find_of_cluster(const struct control *control, struct problem_list
     find_missing_barrier(control, link.address, list);
     find_missing_proof(control, link.address, list);
     find_risky_settings(control, link.address, list);
-    find_removed_auto_follow(state, &link, list);
     find_failover_problems(control, list);
     find_change_problems(control, list);
     find_server_problems(control, list);

@@ -109,7 +109,7 @@ void sql_show_problems(struct sql_call *call)
 {
     struct control *control = call->control;
     bool local = sql_take_word(call, "LOCAL");
-    if (local) { /* without these words, a member of version 0.4 omits the column Code */
+    if (local) { /* a member of version 0.5 adds these words, which change nothing */
         (void)sql_match(call, "WITH CODES");
     }
     if (!sql_expect_end(call)) {
@@ -124,7 +124,7 @@ void sql_show_problems(struct sql_call *call)
         return;
     }
     call->later = true;
-    gather_rows(control, call->session, "SHOW PROBLEMS LOCAL WITH CODES", own, problems_gathered,
+    gather_rows(control, call->session, "SHOW PROBLEMS LOCAL", own, problems_gathered,
                 MEM_NEW(struct problems_question, .request = call->request,
                         .leader = cluster_leader(control->cluster)));
 }

@@ -26,7 +26,6 @@
     A(CUT, "SHOW CUT ROWS") \
     A(DURABILITY, "SHOW DURABILITY") \
     A(EVENT, "SHOW BINLOG EVENTS") \
-    A(EXTERNAL, "SHOW ARCHIVE BACKUPS") \
     A(FILE_CHECK, "CHECK BINARY LOGS") \
     A(FINDING, "SHOW SERVER FINDINGS") \
     A(HASH, "SHOW CREDENTIAL HASHES") \
@@ -121,8 +120,6 @@
 #define COLUMNS_OF_EVENT(C, O, a) \
     C(a, Log_name, TEXT) C(a, Pos, NUMBER) O(a, Time, TEXT) C(a, Event_type, TEXT) \
     C(a, Server_id, LONG) C(a, End_log_pos, NUMBER) C(a, Info, TEXT)
-#define COLUMNS_OF_EXTERNAL(C, O, a) \
-    C(a, Name, TEXT) C(a, Recorded, TEXT) C(a, Needs_from, TEXT) C(a, Gtids, TEXT)
 #define COLUMNS_OF_FILE_CHECK(C, O, a) \
     C(a, Log_name, TEXT) C(a, Era, NUMBER) C(a, Size, NUMBER) C(a, Events, NUMBER) \
     C(a, State, TEXT) C(a, What, TEXT)

@@ -1,12 +1,9 @@
 """A source crashes again while it restarts, before the cluster has read its last transactions."""
 import shutil
 
-import pytest
-
-from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, Power, SqlError, Topology, flavours, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, Power, Topology, flavours, wait_for, wait_until
 from gate.test_rewind import ROW, hang, has_row
 
-ER_PARSE_ERROR = 1064
 
 
 def crash_at_the_end_of_the_recovery(source):
@@ -81,11 +78,6 @@ def test_a_second_crash_loses_no_commit_and_status_advises_the_rebuild(world):
     leave_waiting(source, ROW)
     source.kill()
     crash_at_the_end_of_the_recovery(source)
-
-    # A gate of version 0.4 sends this statement. After a permanent error it starts its server.
-    with pytest.raises(SqlError) as refusal:
-        topology.cluster.any().sql(f"UPLOAD TAIL {source.port} AT 0 ''", user=f"gate_{source.port}", password=PASSWORD)
-    assert refusal.value.args[0] == ER_PARSE_ERROR
 
     topology.cables[source].disconnect()
     topology.cables[source].mend()

@@ -294,17 +294,18 @@ static void a_check_of_an_earlier_start_is_refused(void)
 static void stored_conditions_decide_whether_a_failover_is_ready(void)
 {
     begin();
-    ask("ALTER SERVER 2 CONDITION 'version' 'it is newer'", "OK");
+    ask("ALTER SERVER 2 CONDITION 'version' FOUND 'text' 'it is newer' ''", "OK");
     status_says("ready");
-    ask("ALTER SERVER 2 CONDITION 'backup_lock' 'a backup runs'", "OK");
+    ask("ALTER SERVER 2 CONDITION 'backup_lock' FOUND 'text' 'a backup runs' ''", "OK");
     status_says("not possible: no candidate is ready; db2:3306: a backup runs");
     ask("ALTER SERVER 2 CONDITION 'backup_lock' PASSED", "OK");
+    ask("ALTER SERVER 2 CONDITION 'one_domain' PASSED", "OK");
     status_says("ready");
     ask("ALTER SERVER 2 CONDITION 'backup_lock' FOUND 'closed' '' '', 'lags' '3' ''", "OK");
     status_says(
         "db2:3306: it is offline for ordinary accounts (holdfast replica rejoin db2:3306); it lags by more than 3 s");
     ask("ALTER SERVER 3 SET address = 'db3:3306'", "OK");
-    ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' 'it acknowledges'", "OK");
+    ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' FOUND 'text' 'it acknowledges' ''", "OK");
     sim_crash(w.db, SIM_KILL);
     UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
     status_says("two sources could commit, because of db3:3306");
