@@ -61,7 +61,7 @@
 /* C(a, name, type) is a column that every answer has. The type is an enum table_type.
  *
  * O(a, name, type) is a column that may be absent, because it is sent only if the statement asks
- * for it, or because nodes of version 0.4 do not have it. */
+ * for it, or because nodes of the previous or the next version do not have it. */
 #define SESSION_COLUMNS(C, a) \
     C(a, Node, NUMBER) C(a, Server_id, LONG) C(a, Address, TEXT) C(a, Account, TEXT) \
     C(a, State, TEXT) C(a, File, TEXT) C(a, Position, NUMBER) C(a, Unsent_bytes, NUMBER) \
@@ -157,7 +157,7 @@
     C(a, Applied, NUMBER) C(a, Self, TEXT) C(a, Lag, NUMBER) C(a, Seen, DOUBLE) \
     C(a, Disk_ms, DOUBLE) C(a, Commit_ms, DOUBLE) C(a, Note, TEXT) C(a, Goal, TEXT) \
     C(a, Site, TEXT) C(a, Client_address, TEXT) C(a, Missing_bytes, NUMBER) \
-    C(a, Seconds_left, NUMBER) O(a, Saturated, TEXT)
+    C(a, Seconds_left, NUMBER) C(a, Saturated, TEXT)
 #define COLUMNS_OF_METRIC(C, O, a) \
     C(a, Metric, TEXT) C(a, Type, TEXT) C(a, Help, TEXT) C(a, Sample, TEXT) C(a, Value, TEXT)
 #define COLUMNS_OF_NEW_BACKUP(C, O, a) \
@@ -183,7 +183,7 @@
 #define COLUMNS_OF_READINESS(C, O, a) \
     C(a, Id, NUMBER) C(a, Address, TEXT) C(a, Voter, TEXT) C(a, Self, TEXT) C(a, Leader, TEXT) \
     C(a, Up, TEXT) C(a, Drain, TEXT) C(a, Trouble, TEXT) C(a, Lead_trouble, TEXT) \
-    C(a, Stored, NUMBER) C(a, Applied, NUMBER) C(a, May_balance, TEXT)
+    C(a, Stored, NUMBER) C(a, Applied, NUMBER) O(a, May_balance, TEXT)
 #define COLUMNS_OF_REPLICA(C, O, a) \
     SESSION_COLUMNS(C, a) C(a, Lag_seconds, NUMBER)
 #define COLUMNS_OF_RESTORE(C, O, a) \
@@ -202,9 +202,9 @@
     C(a, Strict_gtids, TEXT) C(a, Hook_pending, TEXT) C(a, Stays_offline, TEXT) \
     C(a, Guarded, TEXT) MATCH_COLUMNS(C, a) C(a, Differences, TEXT) C(a, Harmless, TEXT) \
     C(a, Has_conclusive_pass, TEXT) C(a, Rebuild, TEXT) C(a, Doubt, TEXT) C(a, Durability, TEXT) \
-    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) O(a, Barrier, TEXT) \
-    O(a, Guard_connected, TEXT) O(a, Volume_health, TEXT) O(a, Volume, TEXT) \
-    O(a, Binlog_quiet_ms, NUMBER)
+    C(a, Durability_note, TEXT) C(a, May_relax, TEXT) C(a, Rank, NUMBER) C(a, Barrier, TEXT) \
+    C(a, Guard_connected, TEXT) C(a, Volume_health, TEXT) C(a, Volume, TEXT) \
+    C(a, Binlog_quiet_ms, NUMBER)
 #define COLUMNS_OF_SOURCE(C, O, a) \
     C(a, Address, TEXT) C(a, Host, TEXT) C(a, Port, NUMBER) C(a, Draining, TEXT)
 #define COLUMNS_OF_SOURCE_CHECK(C, O, a) \

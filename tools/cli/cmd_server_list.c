@@ -39,8 +39,6 @@ struct server_listing {
 /* These return NULL if the line has no such row. */
 #define RECORD(column) \
     (line->record == NO_ROW ? nullptr : rows_value(&l->records, line->record, column))
-#define OPTIONAL(column) \
-    (line->record == NO_ROW ? nullptr : rows_optional(&l->records, line->record, column))
 #define CONNECTION(column) \
     (line->connection == NO_ROW ? nullptr : rows_value(&l->connections, line->connection, column))
 
@@ -194,13 +192,13 @@ static void listing_json_record(struct json *j, const struct server_listing *l,
     json_bool(j, "candidate", value_is_yes(RECORD(SERVER_Candidate)));
     json_number(j, "priority", RECORD(SERVER_Priority));
     json_bool(j, "gate", value_is_yes(RECORD(SERVER_Gate)));
-    if (OPTIONAL(SERVER_Guard_connected)) {
-        json_bool(j, "guard_connected", value_is_yes(OPTIONAL(SERVER_Guard_connected)));
+    if (RECORD(SERVER_Guard_connected)) {
+        json_bool(j, "guard_connected", value_is_yes(RECORD(SERVER_Guard_connected)));
     } else {
         json_str(j, "guard_connected", nullptr);
     }
-    json_str(j, "volume_health", OPTIONAL(SERVER_Volume_health));
-    json_str(j, "volume", unless_empty(OPTIONAL(SERVER_Volume)));
+    json_str(j, "volume_health", RECORD(SERVER_Volume_health));
+    json_str(j, "volume", unless_empty(RECORD(SERVER_Volume)));
     json_bool(j, "filtered", value_is_yes(RECORD(SERVER_Filtered)));
     json_str(j, "refusal", unless_empty(RECORD(SERVER_Refusal)));
     json_str(j, "verification", RECORD(SERVER_Verification));
@@ -312,14 +310,13 @@ static void listing_put_notes(struct buf *b, const struct server_listing *l,
     if (unless_empty(RECORD(SERVER_Refusal))) {
         grid_put_note(b, 0, "%s is refused: %s", name, RECORD(SERVER_Refusal));
     }
-    const char *connected = OPTIONAL(SERVER_Guard_connected);
-    if (l->is_confirmed && value_is_yes(RECORD(SERVER_Gate)) && connected &&
-        !value_is_yes(connected)) {
+    if (l->is_confirmed && value_is_yes(RECORD(SERVER_Gate)) &&
+        !value_is_yes(RECORD(SERVER_Guard_connected))) {
         grid_put_note(b, 0, "The guard of %s is not connected to the leader.", name);
     }
-    if (unless_empty(OPTIONAL(SERVER_Volume))) {
-        grid_put_note(b, 0, "The %s volume of %s is %s.", OPTIONAL(SERVER_Volume), name,
-                      OPTIONAL(SERVER_Volume_health));
+    if (unless_empty(RECORD(SERVER_Volume))) {
+        grid_put_note(b, 0, "The %s volume of %s is %s.", RECORD(SERVER_Volume), name,
+                      RECORD(SERVER_Volume_health));
     }
     if (item->error[0]) {
         grid_put_note(b, 0, "%s: %s", name, item->error);

@@ -29,7 +29,7 @@
 #define MSG_CLIENTS_NEED_FILE \
     "HAProxy and other clients that verify the nodes need the new certificates now, or they will miss the next failover: holdfast member certificates prints the old and the new ones, and holdfast generate puts them into its files. Gates and backup hosts have fetched them"
 #define MSG_HOSTS_KEEP_PASSWORDS \
-    "A gate does that while its server runs, and a backup host at any command, such as holdfast backup list; both need version 0.5. If a host is gone, drop its account with holdfast user drop. Then run this command again."
+    "A gate does that while its server runs, and a backup host at any command, such as holdfast backup list. If a host is gone, drop its account with holdfast user drop. Then run this command again."
 #define MSG_ONLY_THE_OPERATOR \
     "Holdfast cannot replace these passwords, so status lists them until you have: %s.\n" \
     "Drop replica_N if its server is gone. Change a reader's password on the source, in the reader and with holdfast user passwd. For a gate that was configured manually, use holdfast user passwd, edit its option file, and restart its guard at once."

@@ -81,7 +81,7 @@ static struct table *list_readiness(const struct control *control, uint64_t roun
                   m->self ? "yes" : "no", m->leader ? "yes" : "no", m->up ? "yes" : "no",
                   DRAIN_STATE_NAMES[m->drain], member_trouble(m, round),
                   member_lead_trouble(m, infos, n), m->stored, m->applied);
-        table_text(table, "no"); /* May_balance: the programs of version 0.4 require the column */
+        table_text(table, "no"); /* May_balance: the programs of version 0.5 require the column */
     }
     return table;
 }

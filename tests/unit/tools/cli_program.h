@@ -41,6 +41,7 @@ void cli_expect_log(const struct fake_node *node, const char *want);
 
 #define STATUS_ROWS \
     "Variable_name\tValue\nHoldfast_protected\tno\nHoldfast_protected_reason\tone voter, no redundancy\n" \
+    "Holdfast_writes\tunknown\nHoldfast_writes_reason\tthere is no leader\n" \
     "Holdfast_version\t0.1.0\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\nHoldfast_term\t3\n" \
     "Holdfast_applied_index\t42\nHoldfast_source\tdb1:3306\nHoldfast_source_phase\tstreaming\n" \
     "Holdfast_source_error\t\nHoldfast_source_semi_sync\tno\nHoldfast_acks\t17\n" \

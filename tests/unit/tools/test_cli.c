@@ -107,7 +107,7 @@ static void status_for_people(void)
           {"SHOW CLUSTER MEMBERS", MEMBER_ROWS},
           {"SHOW CLUSTER REPLICAS", "Server_Id#\tHost\tPort#"});
     struct ran r = cli_run("", "-S", node.socket, "status", "--verbose", nullptr);
-    const char *first = "writes: unknown: the node runs an older version\n"
+    const char *first = "writes: unknown: there is no leader\n"
                         "protected: no, because the cluster has only one voter\n";
     UNIT_TRUE(strncmp(buf_cstr(&r.out), first, strlen(first)) == 0);
     UNIT_TRUE(cli_has(&r.out, "\nleader:        1\n"));
@@ -190,7 +190,8 @@ static void expect_check(const char *problems, int status, const char *line)
 {
     const struct fake_answer answers[] = {
         {"SHOW STATUS",
-         "Variable_name\tValue\nHoldfast_protected\tyes\nHoldfast_node_id\t1\nHoldfast_leader_id\t1"},
+         "Variable_name\tValue\nHoldfast_protected\tyes\nHoldfast_node_id\t1\nHoldfast_leader_id\t1\n"
+         "Holdfast_writes\tyes"},
         {"SHOW PROBLEMS", problems}};
     struct fake_node node;
     fake_node_start(&node, answers, 2, false, nullptr);
@@ -201,12 +202,10 @@ static void expect_check(const char *problems, int status, const char *line)
 
 static void the_check_is_as_bad_as_the_worst_problem(void)
 {
-    expect_check(PROBLEM_COLUMNS, 0,
-                 "HOLDFAST OK - writes: unknown: the node runs an older version; protected: yes\n");
+    expect_check(PROBLEM_COLUMNS, 0, "HOLDFAST OK - writes: yes; protected: yes\n");
     expect_check(PROBLEM_COLUMNS "\nk\twarning\ts\tT\tt\tA\tc\t1\t1", 1, "HOLDFAST WARNING");
     expect_check(PROBLEM_ROWS, 2, "HOLDFAST CRITICAL");
     expect_check(PROBLEM_COLUMNS "\nk\tunheard of\ts\tT\tt\tA\tc\t1\t1", 2, "HOLDFAST CRITICAL");
-    /* an older node does not know the statement */
     expect_check("ERR 1064 syntax", 3, "HOLDFAST UNKNOWN");
 }
 
@@ -279,8 +278,8 @@ static void every_state_has_a_short_first_line(void)
     LOCAL_STR(line) = verdict_line(
         "writes: ",
         "Holdfast_protected\tno\nHoldfast_writes_down_seconds\t86400\nHoldfast_next_action\tleader change\n"
-        "Holdfast_next_action_seconds\t120\n"
-        "Holdfast_writes_down_reason\ta volume of the source needs seconds for each sync",
+        "Holdfast_next_action_seconds\t120\nHoldfast_writes\tdown\n"
+        "Holdfast_writes_reason\ta volume of the source needs seconds for each sync",
         "");
     UNIT_TRUE(strstr(line, "; leader change in 120 s") != nullptr);
 }
@@ -353,7 +352,7 @@ static void source_starts_and_stops(void)
     START(
         node, {"START REPLICA", "OK"}, {"STOP REPLICA", "ERR 1105 node 1 is not the leader"},
         {"SHOW CLUSTER STATUS",
-         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_status\tON\nHoldfast_durability\tserver\nHoldfast_source_relaxed\tno"});
+         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_status\tON\nHoldfast_source_acknowledge\ton\nHoldfast_durability\tserver\nHoldfast_source_relaxed\tno"});
     struct ran r = cli_run("", "-S", node.socket, "--format", "json", "source", "start", nullptr);
     EXPECT(r, 0, "\"ok\": true", "");
     r = cli_run("", "-S", node.socket, "source", "stop", nullptr);
@@ -612,7 +611,7 @@ static void history_shows_accepted_losses(void)
 
 #define LEADER_IS(id) {"SHOW STATUS", "Variable_name\tValue\nHoldfast_leader_id\t" id}
 #define SERVER_ROWS \
-    "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\n2\tdb2\treplica\tyes\tyes\treplica\td"
+    "Server_id#\tAddress\tRole\tCandidate\tGate\tState\tData\tGuard_connected\n2\tdb2\treplica\tyes\tyes\treplica\td\tyes"
 #define TOPOLOGY_ROWS \
     "Kind\tId#\tAddress\tRole\tNode#\tKnown\tCandidate\tReplication\tLag_seconds#\tLag_exact\n" \
     "source\t1\tdb1\tsource\t\\N\t\\N\t\\N\t\\N\t\\N\t\\N\n" \

@@ -264,7 +264,7 @@ static void release_names_the_replicas_that_get_nothing(void)
         {"SHOW SERVERS", "OK"},
         {"ALTER BARRIER", "State\tGuard\tHolds_commits\tSettled\noff\tno\tno\tyes"},
         {"SHOW CLUSTER STATUS",
-         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1"},
+         "Variable_name\tValue\nHoldfast_source\tdb1:3306\nHoldfast_source_server_id\t1\nHoldfast_era_server_id\t1\nHoldfast_source_acknowledge\ton"},
         {"SHOW CLUSTER REPLICAS",
          "Node#\tServer_id#\tAddress\tState\n1\t7\t10.0.0.7:4711\tconnected\n2\t8\t10.0.0.8:4712\tgone\n3\t9\t10.0.0.9:4713\tconnected"});
     struct ran r = cli_run("", "-S", node.socket, "source", "release", nullptr);

@@ -610,9 +610,7 @@ int conn_feed_next(struct conn *c, struct feed_message *m, struct errmsg *em)
     struct packet p;
     conn_begin_step(c, c->answer_ms);
     int rv = conn_next_packet(c, &p, em);
-    return rv || feed_read(&p, m)
-               ? rv
-               : err_set(em, E_UNSUPPORTED, "the node refuses; it may run an older version");
+    return rv || feed_read(&p, m) ? rv : err_set(em, E_UNSUPPORTED, "the node refuses the feed");
 }
 
 int conn_feed_send(struct conn *c, const struct feed_message *m, struct errmsg *em)

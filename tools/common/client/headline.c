@@ -132,21 +132,11 @@ void headline_put(struct buf *b, const struct result *status, const struct resul
     }
 }
 
-/* A node of version 0.4 reports only the outages that it has to end itself. */
 enum writes_state headline_writes_state(const struct result *status)
 {
     int state = state_name_find(WRITES_STATE_NAMES, WRITES_STATES,
                                 status_shown(status, STATUS_writes));
-    return state >= 0                                           ? (enum writes_state)state
-           : status_shown(status, STATUS_writes_down_reason)[0] ? WRITES_DOWN
-                                                                : WRITES_UNKNOWN;
-}
-
-const char *headline_writes_reason(const struct result *status)
-{
-    const char *reason = status_value(status, STATUS_writes_reason),
-               *down_reason = status_shown(status, STATUS_writes_down_reason);
-    return reason ? reason : down_reason[0] ? down_reason : "the node runs an older version";
+    return state < 0 ? WRITES_UNKNOWN : (enum writes_state)state;
 }
 
 const char *headline_writes_seconds(const struct result *status)
@@ -168,7 +158,7 @@ void headline_put_writes(struct buf *b, const struct result *status)
         out_text(b, " for ", headline_writes_seconds(status), " s");
     }
     if (state != WRITES_YES) {
-        out_text(b, ": ", headline_writes_reason(status), "");
+        out_text(b, ": ", status_shown(status, STATUS_writes_reason), "");
     }
     if (state == WRITES_DOWN && action[0] && strcmp(in, "0") != 0) {
         out_text(b, "; ", action, "");

@@ -12,9 +12,8 @@ void headline_put(struct buf *b, const struct result *status, const struct resul
 
 /* Appends "writes: ...", without a newline. */
 void headline_put_writes(struct buf *b, const struct result *status);
-/* Its parts. The texts are "" where they do not apply. */
+/* Its parts. The text is "" where it does not apply. */
 enum writes_state headline_writes_state(const struct result *status);
-const char *headline_writes_reason(const struct result *status);
 const char *headline_writes_seconds(const struct result *status);
 
 #endif

@@ -119,11 +119,10 @@ static void status_json_servers(struct json *j, const struct result *servers)
 
 void status_json_writes(struct json *j, const struct result *status)
 {
-    const char *reason = status->nrows ? headline_writes_reason(status) : "";
     json_open(j, "writes", '{');
     json_str(j, "state", WRITES_STATE_NAMES[headline_writes_state(status)]);
     status_json_str(j, "cause", status, STATUS_writes_cause);
-    json_str(j, "reason", reason[0] ? reason : nullptr);
+    status_json_str(j, "reason", status, STATUS_writes_reason);
     json_number(j, "seconds", headline_writes_seconds(status));
     json_number(j, "session", status_shown(status, STATUS_writes_session));
     status_json_str(j, "account", status, STATUS_writes_account);
@@ -172,7 +171,6 @@ static void status_print_json(struct buf *b, const struct report *r)
 
 enum status_check status_judge(const struct result *status, const struct result *problems)
 {
-    /* Version 0.4 has no such variable, and also calls the pause of a switchover an outage. */
     const char *writes = status_shown(status, STATUS_writes);
     if (!strcmp(writes, WRITES_STATE_NAMES[WRITES_DOWN])) {
         return CHECK_IS_CRITICAL;

@@ -229,13 +229,12 @@ static void describe_source(const struct report *r, size_t row, struct table_lin
 /* Returns the resource that a member reports as saturated, or "" if there is none. */
 static const char *saturation_of(const struct result *members, const char *id)
 {
-    const char *resource = nullptr;
-    for (size_t i = 0; i < members->nrows && !resource; i++) {
+    for (size_t i = 0; i < members->nrows; i++) {
         if (!strcmp(rows_text(members, i, MEMBER_Id), id)) {
-            resource = rows_optional(members, i, MEMBER_Saturated);
+            return rows_text(members, i, MEMBER_Saturated);
         }
     }
-    return resource ? resource : "";
+    return "";
 }
 
 static void describe_node(const struct report *r, size_t row, struct table_line *line)

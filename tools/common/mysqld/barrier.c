@@ -50,11 +50,10 @@ struct barrier_answer {
     bool has_guard, holds_commits, is_settled;
 };
 
-/* A node of version 0.4 does not know the statement, and its cluster has no barrier. */
+/* A wish can be repeated, so the run fails only if a second attempt fails too. */
 static struct barrier_answer barrier_ask(struct run *r, const char *sql)
 {
-    if (!run_try(r, sql) &&
-        (!run_ok(r) || r->node->error_number == ER_PARSE || !run_sql(r, "%s", sql))) {
+    if (!run_try(r, sql) && !run_sql(r, "%s", sql)) {
         return (struct barrier_answer){.state = BARRIER_OFF, .is_settled = true};
     }
     int state = state_name_find(BARRIER_STATE_NAMES, BARRIER_STATES,

@@ -20,10 +20,7 @@ static struct server_status known_server_parse_status(struct row_cursor *in)
         .data = (enum server_data)row_state(in, SERVER_Data, SERVER_DATA_NAMES, SERVER_DATA_STATES),
         .startup = row_is_yes(in, SERVER_Gate) ? STARTUP_GATE : STARTUP_PLAIN,
         .replaced_by = row_number(in, SERVER_Replaced_by)};
-    const char *match = row_text(in, SERVER_Verification);
-    if (!strcmp(match, "source_differs")) { /* from a node of version 0.4 */
-        status.match = MATCH_DIFFERS;
-    } else if (match[0]) {
+    if (row_text(in, SERVER_Verification)[0]) {
         status.match = (enum server_match)row_state(in, SERVER_Verification, SERVER_MATCH_NAMES,
                                                     SERVER_MATCHES);
     }
@@ -60,10 +57,9 @@ static bool known_server_parse(struct run *r, size_t row, struct known_server *k
     snprintf(k->differences, sizeof k->differences, "%s", row_text(&in, SERVER_Differences));
     k->differs_harmlessly = row_is_yes(&in, SERVER_Harmless);
     k->has_conclusive_pass = row_is_yes(&in, SERVER_Has_conclusive_pass);
-    const char *connected = rows_optional(&r->rows, row, SERVER_Guard_connected);
     int health = state_name_find(VOLUME_HEALTH_NAMES, VOLUME_HEALTHS,
-                                 rows_optional(&r->rows, row, SERVER_Volume_health));
-    k->lacks_guard = known_server_has_gate(k) && connected && !value_is_yes(connected);
+                                 row_text(&in, SERVER_Volume_health));
+    k->lacks_guard = known_server_has_gate(k) && !row_is_yes(&in, SERVER_Guard_connected);
     k->volumes = health < 0 ? VOLUME_UNTESTED : (enum volume_health)health;
     if (row_text(&in, SERVER_Durability)[0]) {
         k->durability = (enum sync_state)row_state(&in, SERVER_Durability, SYNC_STATE_NAMES,

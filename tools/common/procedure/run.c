@@ -694,14 +694,10 @@ struct dialect run_dialect(const struct run *r)
     return dialect_of(gtid_set_flavour(r->held), 0);
 }
 
-/* A node of version 0.4 always acknowledges, and does not report this variable. */
 enum acknowledging run_acknowledging(struct run *r)
 {
-    (void)run_status(r, STATUS_source); /* reads the status, if nothing has */
-    return status_value(&r->status, STATUS_source_acknowledge)
-               ? (enum acknowledging)run_status_state(r, STATUS_source_acknowledge,
-                                                      ACKNOWLEDGING_NAMES, ACKNOWLEDGINGS)
-               : ACKNOWLEDGE_ON;
+    return (enum acknowledging)run_status_state(r, STATUS_source_acknowledge, ACKNOWLEDGING_NAMES,
+                                                ACKNOWLEDGINGS);
 }
 
 bool run_acknowledges(struct run *r)

@@ -160,9 +160,8 @@ bool ask_state(struct asker *a, struct standing *state)
     int durability = state_name_find(SYNC_STATE_NAMES, SYNC_STATES,
                                      rows_text(&answer, 0, SERVER_Durability));
     state->durability = durability < 0 ? SYNC_DURABLE : (enum sync_state)durability;
-    const char *barrier = rows_optional(&answer, 0, SERVER_Barrier);
     int barrier_state = state_name_find(BARRIER_STATE_NAMES, BARRIER_STATES,
-                                        barrier ? barrier : "");
+                                        rows_text(&answer, 0, SERVER_Barrier));
     state->keeps_barrier =
         role != SERVER_REPLACED && barrier_state >= 0 &&
         barrier_may_be_armed((struct barrier){.state = (enum barrier_state)barrier_state});
