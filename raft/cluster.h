@@ -139,7 +139,7 @@ struct cluster_member_info {
     struct cluster_speed speed;
     struct cluster_watch watch;
     uint8_t drain;      /* enum drain_state */
-    uint64_t unused;    /* keeps its place in the report, where version 0.4 expects a number */
+    uint64_t unused;    /* keeps its place in the report, where version 0.5 expects a number */
     uint32_t released;  /* see `released` in struct cluster_handler */
     uint64_t files_sum; /* state_files_sum after the entry `applied`; 0: the member does not say */
     /* The member reaches a majority of the voters even without this node. */

@@ -85,8 +85,7 @@ static const struct field report_fields[] = {
     F(u8, log_health), F(text, loss),
     F(flag, watch.is_known), F(u64, watch.stalled_ms),
     F(u64, watch.down_ms), F(u8, watch.stall), F(u64, watch.spent), F(u64, watch.aside_ms),
-    F(u64, watch.reached), F(u32, fetch_seconds_left)};
-static const struct field load_fields[] = {F(u8, speed.saturation)};
+    F(u64, watch.reached), F(u32, fetch_seconds_left), F(u8, speed.saturation)};
 #undef F
 /* clang-format on */
 
@@ -161,7 +160,6 @@ void cluster_report_put(struct cluster *c, uint64_t to, struct buf *b)
         cluster_address_own(c, &self, r.address, sizeof r.address);
     }
     fields_put(b, &r, FIELDS(report_fields));
-    fields_put(b, &r, FIELDS(load_fields));
 }
 
 static bool poll_all_answered(const struct cluster *c)
@@ -217,9 +215,6 @@ void cluster_report_take(struct cluster *c, uint64_t id, struct cur *body)
     struct formation_member known;
     uint64_t before = 0;
     fields_get(body, &r, FIELDS(report_fields));
-    if (cur_left(body)) {
-        fields_get(body, &r, FIELDS(load_fields));
-    }
     r.speed.saturation = r.speed.saturation < SATURATIONS ? r.speed.saturation : SATURATED_NOTHING;
     r.drain = r.drain < DRAIN_STATES ? r.drain : DRAIN_MACHINE;
     r.incarnation = cluster_incarnation(c, id);

@@ -17,8 +17,7 @@ static const struct field order_fields[] = {
     F(u8, order.verb), F(u32, order.number), F(u64, order.process)};
 static const struct field report_fields[] = {
     F(u64, report.process), F(u32, report.order), F(flag, report.is_armed), F(flag, report.is_lifted),
-    F(flag, report.has_waited), F(flag, report.is_holding), F(u64, report.held_ms)};
-static const struct field volume_fields[] = {
+    F(flag, report.has_waited), F(flag, report.is_holding), F(u64, report.held_ms),
     F(u8, report.health), F(u8, report.volume), F(u64, report.binlog_quiet_ms),
     F(u32, report.full_in_s), F(u8, report.filling)};
 #undef F
@@ -36,17 +35,12 @@ int feed_put(struct wire *w, const struct feed_message *m)
     struct buf *b = wire_begin(w);
     buf_u8(b, (uint8_t)m->kind);
     fields_put(b, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
-    if (m->kind == FEED_REPORT) {
-        fields_put(b, m, FIELDS(volume_fields));
-    }
     return wire_end(w);
 }
 
 /* A later version may know other states and volumes, which must not pass for faults here. */
-static void feed_read_volumes(struct cur *c, struct feed_message *m)
+static void feed_ignore_unknown_volumes(struct guard_report *g)
 {
-    struct guard_report *g = &m->report;
-    fields_get(c, m, FIELDS(volume_fields));
     if (g->health >= VOLUME_HEALTHS || g->volume >= VOLUME_USES) {
         g->health = VOLUME_UNTESTED;
         g->volume = VOLUME_BINLOG;
@@ -65,8 +59,8 @@ bool feed_read(const struct packet *p, struct feed_message *m)
     if (m->kind < sizeof LAYOUTS / sizeof *LAYOUTS) {
         fields_get(&c, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
     }
-    if (m->kind == FEED_REPORT && cur_left(&c)) {
-        feed_read_volumes(&c, m);
+    if (m->kind == FEED_REPORT) {
+        feed_ignore_unknown_volumes(&m->report);
     }
     return cur_ok(&c) && (unsigned)m->kind != ERROR_PACKET;
 }

@@ -41,7 +41,7 @@ struct feed_order {
 
 /* What the guard's own test writes have shown about a volume. Guards send these numbers. */
 enum volume_health {
-    VOLUME_UNTESTED, /* by an older guard, or not yet */
+    VOLUME_UNTESTED,
     VOLUME_HEALTHY,
     VOLUME_OVERLOADED, /* the test is slow, but the volume completes substantial I/O */
     /* The rest are faults, and the last is the worst. */
@@ -67,10 +67,9 @@ struct guard_report {
     uint64_t process; /* 0: the server runs without the library */
     uint32_t order;   /* the number of the last one that was carried out */
     bool is_armed, is_lifted;
-    bool has_waited;  /* a group has had to wait since the server started */
-    bool is_holding;  /* a group is waiting now */
-    uint64_t held_ms; /* for how long no waiting group has passed */
-    /* Older guards do not send the rest, which is then 0. */
+    bool has_waited;           /* a group has had to wait since the server started */
+    bool is_holding;           /* a group is waiting now */
+    uint64_t held_ms;          /* for how long no waiting group has passed */
     enum volume_health health; /* of the worst volume */
     enum volume_use volume;    /* which one that is */
     uint64_t binlog_quiet_ms; /* for how long the binlog has not grown, nor may have been syncing */

@@ -119,9 +119,9 @@ static void bursts_and_routine_purges_get_none(void)
 
 /* ---- the feed ---- */
 
-enum { OLD_REPORT_BYTES = 25 };
+enum { HEALTH_OFFSET = 25 };
 
-static void reports_of_all_versions_are_read(void)
+static void unknown_states_in_a_report_are_no_faults(void)
 {
     struct feed_message m = {FEED_REPORT, .report = {.held_ms = 7,
                                                      .health = VOLUME_FULL,
@@ -137,14 +137,12 @@ static void reports_of_all_versions_are_read(void)
 
     UNIT_TRUE(feed_read(&p, &m) && g->health == VOLUME_FULL && g->volume == VOLUME_REDO);
     UNIT_TRUE(g->binlog_quiet_ms == 9 && g->full_in_s == 11 && g->filling == VOLUME_DATA);
-    bytes[OLD_REPORT_BYTES] = VOLUME_HEALTHS;
+    bytes[HEALTH_OFFSET] = VOLUME_HEALTHS;
     UNIT_TRUE(feed_read(&p, &m) && g->health == VOLUME_UNTESTED);
-    bytes[OLD_REPORT_BYTES] = VOLUME_HANGS;
-    bytes[OLD_REPORT_BYTES + 1] = bytes[p.len - 1] = VOLUME_USES;
+    bytes[HEALTH_OFFSET] = VOLUME_HANGS;
+    bytes[HEALTH_OFFSET + 1] = bytes[p.len - 1] = VOLUME_USES;
     UNIT_TRUE(feed_read(&p, &m) && g->health == VOLUME_UNTESTED && !g->full_in_s);
-    p.len = OLD_REPORT_BYTES;
-    UNIT_TRUE(feed_read(&p, &m) && g->held_ms == 7 && !g->health && !g->binlog_quiet_ms);
-    p.len++;
+    p.len--;
     UNIT_TRUE(!feed_read(&p, &m));
     wire_free(w);
 }
@@ -154,4 +152,4 @@ UNIT_MAIN("volume", UNIT_TEST(slow_syncs_give_a_steady_verdict),
           UNIT_TEST(without_statistics_only_a_long_hang_is_a_fault),
           UNIT_TEST(a_filling_volume_gets_one_warning_hours_ahead),
           UNIT_TEST(bursts_and_routine_purges_get_none),
-          UNIT_TEST(reports_of_all_versions_are_read))
+          UNIT_TEST(unknown_states_in_a_report_are_no_faults))
