@@ -66,14 +66,6 @@ static const struct option_row *args_find_short_option(char letter)
     return nullptr;
 }
 
-/* The options of a removed command are gone too, and its name says more than theirs. */
-static bool args_name_removed_command(const struct cli *cli)
-{
-    LOCAL_STR(typed) = cli->nwords < 2 ? nullptr
-                                       : mem_printf("%s %s", cli->words[0], cli->words[1]);
-    return typed && command_replacement(typed);
-}
-
 static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct given_options *given)
 {
     const char *arg = cli->args[*at], *value = nullptr, *equals = strchr(arg, '=');
@@ -86,9 +78,6 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
         row = arg[1] == '?' && !arg[2] ? commands_find_option("help", 4)
                                        : args_find_short_option(arg[1]);
         value = row && row->letter && arg[2] ? arg + 2 : nullptr;
-    }
-    if (!row && args_name_removed_command(cli)) {
-        return args_fail_unknown_command(cli);
     }
     if (!row) {
         /* do not print what follows the '=', because it may be a secret */
@@ -277,10 +266,7 @@ int args_fail_unknown_command(const struct cli *cli)
         return OUTCOME_USAGE;
     }
     snprintf(typed, sizeof typed, "%s%s%s", first, group ? " " : "", group ? cli->words[1] : "");
-    const char *replacement = command_replacement(typed), *guess = command_guess(typed);
-    if (replacement) {
-        return report_usage("the command '%s' was removed; use holdfast %s", typed, replacement);
-    }
+    const char *guess = command_guess(typed);
     return guess
                ? report_usage("unknown command '%s'; did you mean '%s'?", typed, guess)
                : report_usage("unknown command '%s'; holdfast help all lists the commands", typed);

@@ -62,21 +62,6 @@ bool command_is_group(const char *word)
     return false;
 }
 
-const char *command_replacement(const char *typed)
-{
-    static const char *const removed[][2] = {
-        {"topology", "server list"},    {"replica list", "server list"},
-        {"archive keep", "backup add"}, {"archive forget", "backup delete"},
-        {"balance", "member lead"},     {"source account", "source repair"},
-    };
-    for (size_t i = 0; i < sizeof removed / sizeof *removed; i++) {
-        if (!strcmp(typed, removed[i][0])) {
-            return removed[i][1];
-        }
-    }
-    return nullptr;
-}
-
 /* Returns how many characters must be inserted, removed or replaced to turn `a` into `b`
  * (Levenshtein distance). SIZE_MAX: one of them is too long. */
 static size_t command_edit_distance(const char *a, const char *b)

@@ -47,8 +47,6 @@ const struct command *command_find(char *const *words, size_t nwords, size_t *us
 /* Finds the first option of any command that has this name, of n characters. */
 const struct option_row *commands_find_option(const char *name, size_t n);
 bool command_is_group(const char *word); /* Do commands like "user add" begin with this word? */
-/* Returns the command that does the job of a removed one. NULL: `typed` was no command. */
-const char *command_replacement(const char *typed);
 /* Returns the name of the command that is most similar, in case of a typing error. NULL: none is
  * similar. */
 const char *command_guess(const char *typed);

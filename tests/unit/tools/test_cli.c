@@ -642,10 +642,6 @@ static void server_list_has_one_line_for_each(void)
     r = cli_run("", "-S", node.socket, "--format=json", "server", "list", nullptr);
     UNIT_TRUE(cli_has(&r.out, "\"gtids\": \"0-4-7\"") && cli_has(&r.out, "\"lag_seconds\": 9"));
     EXPECT(r, 0, "\"confirmed\": true", "");
-    r = cli_run("", "topology", "--replica-hosts", nullptr);
-    EXPECT(r, 2, "", "use holdfast server list");
-    r = cli_run("", "replica", "list", nullptr);
-    EXPECT(r, 2, "", "use holdfast server list");
     fake_node_stop(&node);
 }
 
