@@ -41,7 +41,7 @@ static int take_option(void *arg, const char *section, const char *key, const ch
             return 1;
         }
     }
-    return !strcmp(name, "leaders.balance"); /* a key of version 0.4, which is ignored */
+    return 0;
 }
 
 int machine_read_options(struct watch_options *o)

@@ -49,8 +49,7 @@ def make_clusters(world, *names):
     fleet = Fleet(world)
     for host in fleet.hosts:
         host.http_address = f"127.0.0.1:{world.port()}"
-        (host.dir / "watch.ini").write_text(  # the key `balance` is left from version 0.4, and must be accepted
-            f"[http]\nlisten = {host.http_address}\n[leaders]\nbalance = off\n")
+        (host.dir / "watch.ini").write_text(f"[http]\nlisten = {host.http_address}\n")
     for name in names:
         fleet.add_cluster(name)
     return fleet.hosts

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import BOTH, MARIADB, MYSQL, NEWEST, SOURCES, flavours, need_program, wait_for, wait_until
+from harness import BOTH, MARIADB, MYSQL, NEWEST, flavours, need_program, wait_for, wait_until
 from harness.machine import Machine
 from harness.process import children_of
 from harness.programs import built
@@ -327,11 +327,11 @@ def get(machine, path):
     return machine.run("curl", "--noproxy", "*", "-sSf", f"http://127.0.0.1:8307{path}", quiet=True).out
 
 
-def check_page_and_hook(machine, user):
+def check_page_and_hook(machine):
     """The hook hears of the missing source again, because the service is made to forget it."""
     machine.run("sh", "-ec", "systemctl stop holdfast-watch; rm -f /var/lib/holdfast.watch/*; systemctl start holdfast-watch")
     assert json.loads(wait_until(lambda: get(machine, "/cluster/shop/status.json")))["members"]
-    wait_until(lambda: f"{user} begins" in machine.path("/var/lib/holdfast.watch/paged").read_text())
+    wait_until(lambda: "holdfast-watch begins" in machine.path("/var/lib/holdfast.watch/paged").read_text())
 
 
 @flavours(full=MARIADB)
@@ -346,7 +346,7 @@ def test_the_service_holdfast_watch_reads_no_secret_and_is_no_administrator(worl
         return machine.run("runuser", "-u", user, "--", *command, check=False)
 
     assert as_watch("cat", "/etc/holdfast/shop.secret").status and as_watch("ls", "/var/lib/holdfast-shop/data").status
-    check_page_and_hook(machine, "holdfast-watch")
+    check_page_and_hook(machine)
     source = world.server("db1", place=machine.place)
     source.add_admin()
     machine.run("holdfast", "source", "protect", source.address, "--db-user", "ops")
@@ -357,23 +357,3 @@ def test_the_service_holdfast_watch_reads_no_secret_and_is_no_administrator(worl
                       "ALTER CLUSTER LEADER 2", "SHOW BINLOG EVENTS", "SHOW BINLOG EVENTS LIMIT 3, 1",
                       "SHOW BINLOG EVENTS FROM 256 LIMIT 1"):
         assert "Access denied" in as_watch("holdfast", "sql", statement).err
-
-
-@pytest.mark.full
-def test_a_service_that_still_runs_as_the_nodes_user_gets_its_own_by_the_recipe(world):
-    machine = machine_with_watch(world)
-    machine.make_package("0.4.0")
-    old_user = machine.root / "etc/systemd/system/holdfast-watch.service.d/old-user.conf"
-    old_user.parent.mkdir(parents=True)
-    old_user.write_text("[Service]\nUser=holdfast\n")
-    machine.boot()
-    machine.run("sh", "-ec", "userdel holdfast-watch; cd /usr/local/bin; chown holdfast page-me; chmod 700 page-me")
-    machine.run("holdfast", "init", "--name", "shop", "--address", "127.0.0.1")
-    machine.run("dpkg", "-i", "/root/holdfast_0.4.0_all.deb")
-    check_page_and_hook(machine, "holdfast")
-
-    machine.run("holdfast", "restart", "--force")
-    machine.run("chown", "holdfast-watch", "/usr/local/bin/page-me")
-    page = (SOURCES / "docs/man/holdfast-watch.8").read_text()
-    machine.run("sh", "-ec", re.search(r"^(rm /etc/systemd.*?)^\.Ed", page, re.M | re.S)[1])
-    check_page_and_hook(machine, "holdfast-watch")
