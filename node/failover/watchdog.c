@@ -38,7 +38,7 @@ enum {
     ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
 };
 
-/* The members' reports have these numbers, which version 0.4 understands too. */
+/* The members' reports have these numbers, so they must not change. */
 enum { REPORTED_LARGE = 8, REPORTED_HUNG = 12 };
 static const uint8_t REPORTED[CAUSES] = {[CAUSE_ENDED] = 6,
                                          [CAUSE_SILENT] = 6,

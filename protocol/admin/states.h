@@ -31,7 +31,7 @@ enum source_change_step {
 };
 
 /* Whether the cluster sends ACKs in copy mode; in the other modes it always does. The numbers are
- * stored, and version 0.4 has stored 0. */
+ * stored. */
 enum acknowledging {
     ACKNOWLEDGE_ON,
     ACKNOWLEDGE_OFF,

@@ -25,9 +25,10 @@ enum {
 /* One pass of each kind may be under way. A partial pass covers only some tables. */
 enum pass_kind { LEADER_FULL, LEADER_PARTIAL, OPERATOR_FULL, OPERATOR_PARTIAL, PASS_KINDS };
 
-/* Version 0.4 stored which server it considered wrong. This version stores only BLAME_UNKNOWN, and
- * ignores other values except while it applies a log entry, because the replicated state has to be
- * the same on members of both versions. */
+/* Version 0.4 stored which server it considered wrong, and an upgraded cluster may still have such
+ * a record. This version stores only BLAME_UNKNOWN, and ignores other values except while it
+ * applies a log entry, because the replicated state has to be the same as on a member of version
+ * 0.5. */
 enum blame { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
 
 struct tally {
@@ -72,7 +73,7 @@ struct verification {
     uint64_t finished_at; /* the end of the last full pass; 0: one is due */
     uint64_t recheck_at;  /* when the differences are compared again; 0: at once, also if waived */
     char gap[200];        /* of the last full pass */
-    bool was_equal;       /* only version 0.4 reads it */
+    bool was_equal;       /* keeps its place in the record; nothing reads it */
     uint64_t equal_at;    /* the start of the last conclusive pass that found nothing against it */
     struct stored_pass passes[PASS_KINDS];
     struct differing_objects objects;

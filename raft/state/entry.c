@@ -381,7 +381,6 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     return true;
 }
 
-/* Version 0.4 ignores the last two bits. */
 enum {
     SOURCE_RUNNING = 1,
     SOURCE_PUBLIC_KEY = 2,

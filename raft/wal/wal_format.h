@@ -9,7 +9,7 @@
 
 enum {
     WAL_VERSION = 2,
-    WAL_VERSION_UNSTAMPED = 1, /* only read; version 0.4 begins each log with such a segment */
+    WAL_VERSION_UNSTAMPED = 1, /* only read; a log that version 0.4 began may still have one */
     WAL_HEADER_BYTES = 36,     /* used bytes of a segment's header; the rest of block 0 is zero */
     WAL_RECORD_HEAD = 56,      /* bytes of a record's header */
     WAL_SPARES_READY = 4,      /* most spare files that are made ahead for a log that grows */

@@ -119,9 +119,9 @@ class Cluster:
     def follow(self, source, *keys, user="follower"):
         """Follows a server by hand, without `source protect`. `keys` are more words for `source set`.
 
-        The cluster acknowledges unless they say otherwise. Version 0.4 always does, and has no such key.
+        The cluster acknowledges unless they say otherwise.
         """
-        if "source_acknowledge" in self.any().variables() and "acknowledge=off" not in keys:
+        if "acknowledge=off" not in keys:
             keys = [*keys, "acknowledge=on"]
         host, port = source.address.split(":")
         self.holdfast("source", "set", f"host={host}", f"port={port}", f"user={user}", "password=-", *keys,

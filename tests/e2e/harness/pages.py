@@ -24,7 +24,7 @@ ANSWERS = {r"(?i)password[^\n]*: \Z": PASSWORD, r"\[y/N\] \Z": "y", r"Type yes t
 
 def answer_at(world, screen):
     """What a person types if the screen ends with a question. A token is the last that any terminal has shown."""
-    if tokens := re.findall(r"(?:this token:|holdfast join \S+) ([0-9a-f]{32})\n", screen):  # 0.4 prints the latter
+    if tokens := re.findall(r"this token: ([0-9a-f]{32})\n", screen):
         world.token = tokens[-1]
     answers = {**ANSWERS, r"Token: \Z": world.token}
     return "".join(f"{answer}\n" for question, answer in answers.items() if re.search(question, screen[-200:])).encode()

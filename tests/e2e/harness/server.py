@@ -141,7 +141,7 @@ class Server(SqlEndpoint):
             self.gate_file.write_text(f"{self.gate_file.read_text()}ssl-mode = verify_ca\nssl-ca = {nodes}\n")
 
     def omit_barrier(self):
-        """From its next start on, the server has no barrier, like one that was last started by version 0.4."""
+        """From its next start on, the server has no barrier, as if it could not load the library."""
         if self.is_mariadb:
             self.wrapper = ["env", "-u", "LD_PRELOAD", *(w for w in self.gate_wrapper if w.startswith("LD_PRELOAD="))]
         else:

@@ -57,9 +57,7 @@ class Topology:
             if before:
                 before(server)
         self.add_accounts()
-        # Version 0.4 creates no failover account here, and has no such option.
-        declines = not account and "--no-account" in self.cluster.holdfast("help", "source", "protect", quiet=True).out
-        self.ops("protect", self.source, *["--no-account"] * declines)
+        self.ops("protect", self.source, *["--no-account"] * (not account))
         self.source.sql("SET GLOBAL read_only = OFF")
         for replica in (self.heir, self.third):
             replica.replicate_from(self.source, tls=False)

@@ -152,7 +152,7 @@ struct service {
     struct service_node nodes[NODES];
     struct service_server servers[SERVERS]; /* the first one begins as the source */
     struct sim_host *operator_host, *stranger;
-    bool has_feeds;       /* false: the guards are those of version 0.4 */
+    bool has_feeds;       /* false: no guard ever runs */
     unsigned source_jobs; /* that are running now */
     unsigned killed_jobs; /* source jobs, so far */
 

@@ -109,7 +109,7 @@ static void many_differences_fit_into_the_record(void)
     UNIT_UINT(verification_read_hex("0700", &read), false);
 }
 
-/* The results for the verdicts of version 0.4 are those that a member of that version computes. */
+/* The results for the verdicts of version 0.4 are those that a member of 0.5 computes. */
 static void a_source_change_passes_a_difference_on(void)
 {
     static const enum server_match old_source[] = {MATCH_DIFFERS, MATCH_WAIVED, MATCH_DIFFERS},

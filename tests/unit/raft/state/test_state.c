@@ -1278,7 +1278,7 @@ static void removed_servers_make_room_unless_they_have_marks(void)
     state_free(s);
 }
 
-/* Members of version 0.4 do not hold a difference against a replica if they blame the source. */
+/* A difference does not count against a replica if version 0.4 has blamed the source for it. */
 static void a_verdict_of_version_0_4_is_applied_as_that_version_does(void)
 {
     for (enum blame blame = BLAME_SOURCE; blame <= BLAME_REPLICA; blame++) {
