@@ -12,6 +12,7 @@ import pytest
 from harness import MARIADB, MYSQL_8_4, Topology, Unattended, Uploads, flavours, programs, wait_for, wait_until
 from harness.backups import create_backup
 from harness.impostor import Impostor
+from harness.probe import wait_barrier
 from harness.restores import empty_server, into
 
 
@@ -41,6 +42,10 @@ class Previous:
     def runs(self, machine):
         return Path(f"/proc/{machine.process.pid}/exe").resolve().parent in (self.dir, self.on_nodes)
 
+    def is_barrier_of(self, server):
+        """Has this server loaded the barrier of the previous release?"""
+        return f"{self.dir}/holdfast_barrier_" in Path(f"/proc/{server.database().pid}/maps").read_text()
+
 
 @flavours(full=[MYSQL_8_4, MARIADB])
 def test_nodes_and_gates_are_upgraded_while_clients_write(world):
@@ -56,7 +61,7 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         backup = create_backup(world, cluster, topology.third)
         spare = create_backup(world, cluster, topology.heir)
         cluster.holdfast("backup", "add", "sunday", topology.source.gtids())
-    assert all(map(previous.runs, (*cluster, *topology.servers)))
+    assert all(map(previous.runs, (*cluster, *topology.servers))) and all(map(previous.is_barrier_of, topology.servers))
 
     def stored(server, column):
         return cluster.leader().rows(f"SHOW SERVERS {server.port}")[0][column]
@@ -74,6 +79,12 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         topology.wait_whole()
         uploads.wait_progress()
 
+    def prove_barrier():
+        topology.set("probe=auto")
+        wait_barrier(cluster)
+        topology.set("probe=off")  # the archive takes a probe only with the next other transaction
+        topology.wait_writes()
+
     def lead(node):
         cluster.holdfast("member", "lead", node.id)
         wait_until(lambda: cluster.leader() is node)
@@ -89,6 +100,8 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         topology.wait_whole()
 
     topology.load()
+    with previous.programs():
+        prove_barrier()
     previous.install_new_command()
     set_delay(3600)
     cluster.holdfast("backup", "add", "monday", topology.source.gtids())
@@ -125,17 +138,30 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
     cluster.holdfast("rotate", "certificates", "--yes")
     topology.wait_whole()
 
-    # The gates come last. That of the source causes a switchover.
-    assert all(map(previous.runs, topology.servers))
+    # The database hosts come last. A package restarts only the guard, which then feeds the old barrier.
+    prove_barrier()
+    assert all(map(previous.runs, topology.servers)) and all(map(previous.is_barrier_of, topology.servers))
+    topology.source.keep_guard_down()
+    wait_for(lambda: stored(topology.source, "Guard_connected"), "no")
+    guard = world.start(*topology.source.gate_command("guard"), log="new-guard.log")
+    wait_for(lambda: stored(topology.source, "Guard_connected"), "yes")
+    topology.wait_writes()
+    assert cluster.variable("barrier") == "proven"
+    guard.stop()
+    topology.source.process.resume()
+    topology.wait_writes()
+
+    # The restart of the source causes a switchover.
     for server in (topology.third, topology.heir, topology.source):
         server.restart()
         topology.wait_whole()
         topology.wait_writes()
     assert not any(map(previous.runs, (*cluster, *topology.servers)))
+    assert not any(map(previous.is_barrier_of, topology.servers))
     topology.set("probe=auto")
-    cluster.wait_variable("barrier", "^proven$")
+    wait_barrier(cluster)
     fail_over()
-    topology.set("probe=off")  # the archive takes a probe only with the next other transaction
+    topology.set("probe=off")
     topology.wait_writes()
     assert [alarm["kind"] for alarm in cluster.json("alarm", "list")].count("failover") == 2
     topology.check_all_equal()
