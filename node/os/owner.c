@@ -4,6 +4,7 @@
  * directory by a link to one owned by root for a moment, and root would keep its privileges. */
 #include "node/os/owner.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 
 #include <errno.h>
@@ -163,9 +164,11 @@ int owner_open(const char *path, struct owner *owner)
 static bool owner_set_ids(struct owner owner, struct owner saved)
 {
     const struct passwd *user = getpwuid(owner.uid);
-    return !(user ? initgroups(user->pw_name, owner.gid) : setgroups(0, nullptr)) &&
-           !setresgid(owner.gid, owner.gid, saved.gid) &&
-           !setresuid(owner.uid, owner.uid, saved.uid) && !prctl(PR_SET_DUMPABLE, 0);
+    bool is_set = !(user ? initgroups(user->pw_name, owner.gid) : setgroups(0, nullptr)) &&
+                  !setresgid(owner.gid, owner.gid, saved.gid) &&
+                  !setresuid(owner.uid, owner.uid, saved.uid) && !prctl(PR_SET_DUMPABLE, 0);
+    process_renew_death_signal();
+    return is_set;
 }
 
 /* After an exec the user could read the environment, which may contain root's passwords. */
@@ -272,6 +275,7 @@ void owner_end_block(const bool *was_root)
                               !setgroups((size_t)before_block.n_groups, before_block.groups),
                           0);
         mem_free(before_block.groups);
+        process_renew_death_signal();
     }
     errno = failure;
 }
