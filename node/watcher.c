@@ -11,6 +11,7 @@
 #include "node/admin/members/members.h"
 #include "node/child/child.h"
 #include "node/identity/certificate.h"
+#include "node/os/process.h"
 #include "node/sql/sql_session.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/mem.h"
@@ -20,16 +21,12 @@
 #include <linux/posix_acl_xattr.h>
 #include <pwd.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 enum { LOOK_MS = 500 }; /* between two checks whether holdfast-watch runs as it should */
-
-extern char **environ;
 
 static struct {
     struct env *loop;
@@ -68,15 +65,12 @@ static void start_program(const struct env_addr *listen)
         argv[n++] = "--alarm-command";
         argv[n++] = config->alarm_command;
     }
-    int rv = child_find_program("holdfast-watch", program, sizeof program)
-                 ? posix_spawn(&watcher.pid, program, nullptr, nullptr, (char **)(uintptr_t)argv,
-                               environ)
-                 : ENOENT;
-    if (rv) {
-        watcher.pid = 0;
-        LOCAL_STR(error) = mem_printf("cannot start %s: %s", program, strerror(rv));
-        env_log(watcher.loop, ENV_ERROR, "watch: %s", error);
-        job_failed(watcher.control->job_health, JOB_KIND_HOLDFAST_WATCH, 0, error);
+    struct errmsg em;
+    if (child_find_program("holdfast-watch", program, sizeof program)
+            ? process_start(&(struct process_options){.argv = argv}, &watcher.pid, &em)
+            : err_errno(&em, ENOENT, "cannot run %s", program)) {
+        env_log(watcher.loop, ENV_ERROR, "watch: %s", em.text);
+        job_failed(watcher.control->job_health, JOB_KIND_HOLDFAST_WATCH, 0, em.text);
     }
 }
 
@@ -98,11 +92,9 @@ static void watcher_timer_fired(struct env_timer *timer)
 {
     struct job_health *health = watcher.control->job_health;
     int status;
-    if (watcher.pid && waitpid(watcher.pid, &status, WNOHANG) == watcher.pid) {
-        LOCAL_STR(error) = mem_printf("holdfast-watch exited status=%d",
-                                      WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
+    if (watcher.pid && process_wait(&watcher.pid, 0, &status)) {
+        LOCAL_STR(error) = mem_printf("holdfast-watch exited status=%d", status);
         env_log(watcher.loop, ENV_WARN, "watch: %s", error);
-        watcher.pid = 0;
         if (job_is_running(health, JOB_KIND_HOLDFAST_WATCH, 0)) {
             job_failed(health, JOB_KIND_HOLDFAST_WATCH, 0, error);
         }

@@ -1,15 +1,14 @@
 /* child.c: starts and stops the node's child processes. */
 #include "node/child/child.h"
 
+#include "node/os/process.h"
 #include "protocol/base/check.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 enum { PIPE_BYTES_MAX = 1 << 20 }; /* the most that a pipe holds, with Linux's default limits */
@@ -26,8 +25,7 @@ bool child_find_program(const char *name, char *path, size_t size)
 
 bool child_start(struct child *child, const char *const *argv, char **environment)
 {
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
+    struct errmsg em;
     int ends[CHILD_STREAMS][2], opened = 0;
     child->since = env_now(child->loop);
     child->result[0] = '\0';
@@ -35,19 +33,12 @@ bool child_start(struct child *child, const char *const *argv, char **environmen
     while (opened < CHILD_STREAMS && !pipe2(ends[opened], O_CLOEXEC)) {
         opened++;
     }
-    int rv = opened < CHILD_STREAMS ? errno : 0;
+    int rv = opened < CHILD_STREAMS ? err_errno(&em, errno, "cannot run %s", argv[0]) : 0;
     if (!rv) {
-        posix_spawn_file_actions_init(&files);
-        posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-        for (int i = 0; i < CHILD_STREAMS; i++) {
-            posix_spawn_file_actions_adddup2(&files, ends[i][1], STDOUT_FILENO + i);
-        }
-        posix_spawnattr_init(&attributes);
-        posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP);
-        rv = posix_spawn(&child->pid, argv[0], &files, &attributes, (char **)(uintptr_t)argv,
-                         environment);
-        posix_spawnattr_destroy(&attributes);
-        posix_spawn_file_actions_destroy(&files);
+        struct process_options options = {
+            argv, .environment = environment, .group = PROCESS_OWN_GROUP,
+            PROCESS_FDS(PROCESS_DEV_NULL, ends[0][1], ends[1][1], ends[2][1])};
+        rv = process_start(&options, &child->pid, &em);
     }
     for (int i = 0; i < opened; i++) {
         close(ends[i][1]);
@@ -60,7 +51,7 @@ bool child_start(struct child *child, const char *const *argv, char **environmen
     }
     if (rv) {
         child->pid = 0;
-        snprintf(child->result, sizeof child->result, "cannot start %s: %s", argv[0], strerror(rv));
+        snprintf(child->result, sizeof child->result, "%s", em.text);
         env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);
     }
     return !rv;
@@ -104,7 +95,7 @@ static void child_read(struct child *child, int which)
 bool child_has_ended(struct child *child, bool *ok)
 {
     int status = 0;
-    bool ended = waitpid(child->pid, &status, WNOHANG) == child->pid;
+    bool ended = process_wait(&child->pid, 0, &status);
     for (int i = 0; i < CHILD_STREAMS; i++) {
         child_read(child, i);
         if (ended) {
@@ -115,20 +106,18 @@ bool child_has_ended(struct child *child, bool *ok)
     if (!ended) {
         return false;
     }
-    child->pid = 0;
     *ok = status == 0;
-    bool is_broken = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_INTERNAL_ERROR;
-    if (WIFSIGNALED(status)) {
+    if (status < 0) {
         snprintf(child->result, sizeof child->result, "the program was terminated by signal %d",
-                 WTERMSIG(status));
+                 -status);
     } else if (!*ok && !child->result[0]) {
         snprintf(child->result, sizeof child->result, "the program exited with status %d%s%.900s",
-                 WEXITSTATUS(status), child->last_error[0] ? ": " : "", child->last_error);
+                 status, child->last_error[0] ? ": " : "", child->last_error);
     }
     if (*ok && child->is_brief && child->result[0]) {
         env_log(child->loop, ENV_INFO, "%s: %s", child->topic, child->result);
     }
-    if (is_broken && child->quiet) {
+    if (status == EXIT_INTERNAL_ERROR && child->quiet) {
         env_log(child->loop, ENV_ERROR, "%s: %s", child->topic, child->result);
     }
     return true;

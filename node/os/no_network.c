@@ -4,6 +4,7 @@
  * in which that user keeps the same ids. */
 #include "node/os/no_network.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 
 #include <errno.h>
@@ -15,7 +16,6 @@
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /* A child enters these namespaces in this order. If `fd` is 0, that namespace is not used. */
@@ -54,8 +54,17 @@ static bool no_network_unshare(void)
            !ioctl(socket(AF_INET, SOCK_DGRAM, 0), SIOCSIFFLAGS, &loopback);
 }
 
-/* Forks a child that creates the namespaces, and opens them through /proc. The child sends one byte
- * when they exist, and exits when this process closes the socket. */
+static int no_network_hold(void *)
+{
+    char byte = 0;
+    return no_network_unshare() && write(STDIN_FILENO, &byte, 1) == 1 &&
+                   !read(STDIN_FILENO, &byte, 1)
+               ? EXIT_SUCCESS
+               : EXIT_FAILURE;
+}
+
+/* Starts a child that creates the namespaces, and opens them through /proc. The child sends one
+ * byte when they exist, and exits when this process closes the socket. */
 static bool no_network_create(void)
 {
     int ends[2];
@@ -63,22 +72,18 @@ static bool no_network_create(void)
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) {
         return false;
     }
-    pid_t child = fork();
-    if (!child) {
-        close(ends[0]);
-        _exit(no_network_unshare() && write(ends[1], &byte, 1) == 1 && !read(ends[1], &byte, 1)
-                  ? EXIT_SUCCESS
-                  : EXIT_FAILURE);
-    }
+    pid_t child;
+    struct process_options options = {
+        .function = no_network_hold, PROCESS_FDS(ends[1]), .closes_other_fds = true};
+    int rv = process_start(&options, &child, nullptr);
     close(ends[1]);
-    bool is_made = TEMP_FAILURE_RETRY(read(ends[0], &byte, 1)) == 1;
+    bool is_made = !rv && TEMP_FAILURE_RETRY(read(ends[0], &byte, 1)) == 1;
     for (size_t i = geteuid() ? 0 : 1; is_made && i < N_NAMESPACES; i++) {
         LOCAL_STR(path) = mem_printf("/proc/%d/ns/%s", (int)child, namespaces[i].name);
         is_made = (namespaces[i].fd = open(path, O_RDONLY | O_CLOEXEC)) > 0;
     }
     close(ends[0]);
-    while (child > 0 && waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
-    }
+    process_wait(&child, PROCESS_FOREVER, nullptr);
     return is_made;
 }
 

@@ -9,7 +9,7 @@
 
 /* Creates that network at the first call. Returns false if the kernel does not allow it. */
 bool no_network_make(void);
-/* For a child, before it changes its user or closes its descriptors. Does nothing unless
+/* For process.c, before a child changes its user or closes its descriptors. Does nothing unless
  * no_network_make has succeeded. */
 int no_network_enter(struct errmsg *em);
 
