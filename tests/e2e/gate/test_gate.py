@@ -1,5 +1,6 @@
 """The gate around a server's command: how the server starts, the guard, `gate leave` and `gate override`."""
 import json
+import os
 import re
 import signal
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, check_refusal,
                      flavours, holds_for, limit, now, wait_for, wait_until)
 from harness.process import children_of
+from harness.programs import built
 from status.test_json import differences, promised
 from gate.test_rewind import ROW, hang, has_row
 
@@ -575,3 +577,31 @@ def test_the_wrapper_is_transparent(world):
     holds_for(lambda: source.value("SELECT 1") and source.guard(), 1)
     source.database().signal(signal.SIGKILL)
     wait_until(lambda: not children_of(source.process))
+
+
+@flavours(full=MARIADB)
+def test_a_guard_that_cannot_be_started_is_tried_again(world):
+    _, source = lone_source(world)
+    no_processes = world.dir / "no-processes"
+    source.gate_wrapper = ["env", f"LD_PRELOAD={built('tests/e2e/failing_fork.so')}", f"FAILING_FORK={no_processes}",
+                           f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+    source.restart()
+    for role, name in (("supervisor", "the guard"), ("feeder", "the guard's feeder")):
+        process = getattr(source.guard(), role)
+        no_processes.touch()
+        process.signal(signal.SIGKILL)
+        warning = f"{name} is not running, and will be tried again: cannot start a process: Resource temporarily"
+        wait_until(lambda warning=warning: warning in source.process.output)
+        holds_for(lambda warning=warning: source.process.output.count(warning) == 1, 1)
+        no_processes.unlink()
+        wait_until(lambda name=name: f"{name} has started" in source.process.output)
+        assert getattr(source.guard(), role).pid != process.pid
+    assert source.stop() == 0
+
+
+@flavours(full=MARIADB)
+def test_the_wrapper_reports_a_missing_server_like_a_shell(world):
+    _, source = lone_source(world)
+    source.stop()
+    result = server_command(source, "run", "--", "/missing", check=False)
+    assert result.status == 127 and "cannot run /missing: No such file" in result.err

@@ -22,6 +22,7 @@
 #ifndef HOLDFAST_TOOLS_HA_GATE_GATE_H
 #define HOLDFAST_TOOLS_HA_GATE_GATE_H
 
+#include "node/os/process.h"
 #include "protocol/admin/token.h"
 #include "tools/server/host/local_server.h"
 
@@ -36,6 +37,15 @@ struct guard_memory;
 /* The part of that in guard.c. It returns when the process has ended. */
 void guard_watch(struct run *r, const struct local_server *s, const struct local_process *p,
                  struct guard_memory *memory);
+/* A child of the wrapper or of the guard. Begins zeroed. */
+struct gate_child {
+    pid_t pid;      /* 0: it does not run */
+    double next_at; /* the earliest time for its next start; clock_seconds */
+    int backoff_ms; /* 0: its last start has not failed */
+};
+/* Starts the child, unless it runs or has to pause. Call this repeatedly, because commits may be
+ * waiting for a child that could not be started. */
+void gate_child_start(struct gate_child *c, const char *name, const struct process_options *o);
 void gate_leave(struct run *r, const struct local_server *s);
 /* Runs as root. `s` is the server if its unit has just stopped, and NULL if it is starting. */
 void gate_set_options(struct run *r, struct local_server *s, const char *unit);

@@ -1,16 +1,14 @@
 /* relax.c: switches the syncs of the running server off and on. */
 #include "tools/ha/gate/relax.h"
 
+#include "node/os/process.h"
 #include "tools/common/client/file.h"
-#include "tools/common/client/parent.h"
 #include "tools/ha/gate/recovery.h"
 #include "protocol/base/mem.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/wait.h>
 
 enum { RETRY_S = 1, LOCK_WAIT_S = 30 };
 
@@ -147,21 +145,30 @@ static void relax_take_step(struct asker *a, const struct local_server *s,
     }
 }
 
-static void relax_work(struct asker *a, const struct local_server *s,
-                       const struct local_process *server, bool may_relax)
+struct relax_step {
+    struct asker *a;
+    const struct local_server *s;
+    const struct local_process *server;
+    bool may_relax;
+};
+
+static int relax_work(void *arg)
 {
+    const struct relax_step *step = arg;
+    struct asker *a = step->a;
     struct run *r = a->r;
     struct standing known = {.note = ""};
     r->node->conn = nullptr; /* that connection is the guard's */
-    relax_take_step(a, s, server, may_relax);
+    relax_take_step(a, step->s, step->server, step->may_relax);
     const char *note = run_ok(r) ? "" : r->failure.text;
     if (ask_state(a, &known)) {
-        ask_tell_durability(a, &known, relax_state(s, server->pid, &known), note);
+        ask_tell_durability(a, &known, relax_state(step->s, step->server->pid, &known), note);
     }
     if (note[0] && (!known.note[0] || strncmp(note, known.note, strlen(known.note)) != 0)) {
         report_warn("%s", note);
     }
     node_close(r->node);
+    return !run_ok(r);
 }
 
 static bool relax_is_settled(const struct relax_worker *w, const struct local_server *s,
@@ -182,32 +189,28 @@ void relax_follow(struct relax_worker *w, struct asker *a, const struct local_se
                   const struct local_process *server, const struct standing *state)
 {
     int status = 0;
-    if (w->pid > 0 && !waitpid(w->pid, &status, WNOHANG)) {
+    if (!process_wait(&w->pid, 0, &status)) {
         return;
     }
-    if (status || w->pid < 0) {
+    if (!status && clock_seconds() >= w->retry_at && !relax_is_settled(w, s, state)) {
+        struct errmsg em;
+        w->has_relaxed = state && state->may_relax;
+        struct relax_step step = {a, s, server, w->has_relaxed};
+        status = process_start(&(struct process_options){.function = relax_work,
+                                                         .arg = &step,
+                                                         .death_signal = SIGKILL},
+                               &w->pid, &em);
+        if (status) {
+            report_warn("cannot change the server's durability: %s", em.text);
+        }
+    }
+    if (status) {
         w->has_relaxed = false;
         w->retry_at = clock_seconds() + RETRY_S;
-    }
-    w->pid = 0;
-    if (clock_seconds() < w->retry_at || relax_is_settled(w, s, state)) {
-        return;
-    }
-    pid_t guard = getpid();
-    w->has_relaxed = state && state->may_relax;
-    w->pid = fork();
-    if (!w->pid) {
-        end_with_parent(guard, SIGKILL);
-        relax_work(a, s, server, w->has_relaxed);
-        _exit(!run_ok(a->r));
     }
 }
 
 void relax_stop_worker(struct relax_worker *w)
 {
-    if (w->pid > 0) {
-        kill(w->pid, SIGKILL);
-        waitpid(w->pid, nullptr, 0);
-    }
-    w->pid = 0;
+    process_kill(&w->pid);
 }

@@ -1,21 +1,21 @@
 /* schema_sync.c: finds the database directories that have changed, and syncs their definitions. */
 #include "tools/ha/gate/schema_sync.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
-#include "tools/common/client/parent.h"
 
 #include <fcntl.h>
 #include <glob.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <time.h>
 
 enum {
     WRITEBACK_S = 60, /* the kernel has written older changes */
     LOOK_PAUSES = 50  /* with many databases, looking takes at most 2% of the time */
 };
+
+constexpr int RETRY_S = 1; /* after a child could not be started */
 
 static bool schema_has_changed(const char *path, time_t since)
 {
@@ -62,32 +62,41 @@ static bool schema_scan(const struct local_server *s, time_t since, bool syncs)
     return found;
 }
 
+struct schema_scan {
+    const struct local_server *s;
+    time_t since;
+};
+
+static int schema_sync_changes(void *arg)
+{
+    const struct schema_scan *scan = arg;
+    schema_scan(scan->s, scan->since, true);
+    return 0;
+}
+
 void schema_sync_follow(struct schema_sync *w, const struct local_server *s)
 {
     double began = clock_seconds();
-    if (s->dialect.has_atomic_ddl || began < w->look_at ||
-        (w->pid > 0 && !waitpid(w->pid, nullptr, WNOHANG))) {
+    if (s->dialect.has_atomic_ddl || began < w->look_at || !process_wait(&w->pid, 0, nullptr)) {
         return;
     }
     time_t since = w->since ? w->since : time(nullptr) - WRITEBACK_S;
-    pid_t guard = getpid();
     w->since = time(nullptr) - 1; /* a file is written shortly after it is created */
-    w->pid = 0;
     clock_t used = clock();
     bool has_changed = schema_scan(s, since, false);
     w->look_at = began + (double)(clock() - used) / CLOCKS_PER_SEC * LOOK_PAUSES;
-    if (has_changed && !(w->pid = fork())) {
-        end_with_parent(guard, SIGKILL);
-        schema_scan(s, since, true);
-        _exit(0);
+    struct errmsg em;
+    struct process_options options = {.function = schema_sync_changes,
+                                      .arg = &(struct schema_scan){s, since},
+                                      .death_signal = SIGKILL};
+    if (has_changed && process_start(&options, &w->pid, &em)) {
+        report_warn("cannot sync the definitions of databases: %s", em.text);
+        w->since = since;
+        w->look_at += RETRY_S;
     }
 }
 
 void schema_sync_stop(struct schema_sync *w)
 {
-    if (w->pid > 0) {
-        kill(w->pid, SIGKILL);
-        waitpid(w->pid, nullptr, 0);
-    }
-    w->pid = 0;
+    process_kill(&w->pid);
 }

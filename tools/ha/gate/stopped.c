@@ -17,6 +17,7 @@
  * start then repeats the gate's last decision. */
 #include "tools/ha/gate/gate.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/file.h"
 #include "tools/ha/gate/local_barrier.h"
@@ -26,7 +27,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/wait.h>
 
 enum { TEXT_MAX = 1 << 20 }; /* bytes of the option file */
 
@@ -35,28 +35,37 @@ enum { TEXT_MAX = 1 << 20 }; /* bytes of the option file */
  * before the gate. */
 #define CANNOT_START "log-bin-index=/nonexistent/after-a-crash-start-this-server-with-systemctl\n"
 
+struct stopped_server {
+    struct run *r;
+    struct local_server *s;
+};
+
 /* Runs as the server's user, whose files it reads. Also replaces the init file, so that a start
  * which does not bring its own leaves the server offline, and read-only for administrators too. */
-static bool stopped_prepare_clean_start(struct run *r, struct local_server *s)
+static int stopped_prepare_clean_start(void *arg)
 {
+    const struct stopped_server *stopped = arg;
+    struct run *r = stopped->r;
+    struct local_server *s = stopped->s;
     struct attempt attempt = run_attempt(r);
     bool is_clean = local_server_enter(r, s, true) && !local_server_locker(s) &&
                     !unsynced_read(s).stage && !local_binlog_has_crashed(s);
     s->arms_barrier = false; /* a package script must not wait for the cluster */
     is_clean = is_clean && start_write(r, s, (struct start){.mode = START_CLOSED});
     run_recover(r, attempt, "the server can be started only through its unit");
-    return is_clean;
+    return !is_clean;
 }
 
 static const char *stopped_choose_options(struct run *r, struct local_server *s)
 {
-    int status = 1;
-    pid_t child = fork();
-    if (!child) {
-        _exit(!stopped_prepare_clean_start(r, s));
+    struct errmsg em;
+    int rv = process_run(&(struct process_options){.function = stopped_prepare_clean_start,
+                                                   .arg = &(struct stopped_server){r, s}},
+                         &em);
+    if (rv == E_AGAIN) {
+        report_warn("the server can be started only through its unit: %s", em.text);
     }
-    bool is_clean = child > 0 && waitpid(child, &status, 0) == child && !status;
-    return is_clean ? s->dialect.outside_start_options : CANNOT_START;
+    return rv ? CANNOT_START : s->dialect.outside_start_options;
 }
 
 /* Returns the offset of SECTION in the option file, or the size of that file. */

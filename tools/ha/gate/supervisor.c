@@ -8,18 +8,20 @@
  * Commits wait while there is no feeder. So it shares nothing with the watcher, and the supervisor
  * does nothing that could keep it from replacing a feeder that has died or hangs.
  *
- * Failure mode: the supervisor dies or hangs. Its children end with it, and systemd or the wrapper
- * (wrapper.c) starts it again. */
+ * Failure modes: the supervisor dies or hangs. Its children end with it, and systemd or the wrapper
+ * (wrapper.c) starts it again. A child that cannot be started is tried again, with a backoff. */
 #include "tools/ha/gate/gate.h"
 
 #include "node/os/service.h"
-#include "tools/common/client/parent.h"
 #include "tools/ha/gate/feeder.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 
 enum {
@@ -28,30 +30,25 @@ enum {
     RESTART_MS = 250 /* a child is started at most once in this time */
 };
 
-struct child {
-    pid_t pid; /* 0 or less: it does not run */
-    double began_at;
-};
+constexpr int BACKOFF_MAX_MS = 1000; /* between two attempts to start a child */
 
 struct supervisor {
     struct run *r;
     struct local_server server; /* each start has a new password */
     struct local_process process;
     struct guard_memory *memory;
-    struct child feeder, watcher, testers[VOLUME_TESTERS];
+    struct gate_child feeder, watcher, testers[VOLUME_TESTERS];
+    size_t tester; /* the one that is being started */
     struct volume_history volumes[VOLUME_USES];
 };
 
-static bool child_runs(struct child *c)
+static bool child_runs(struct gate_child *c)
 {
-    if (c->pid > 0 && waitpid(c->pid, nullptr, WNOHANG)) {
-        c->pid = 0;
-    }
-    return c->pid > 0;
+    return !process_wait(&c->pid, 0, nullptr);
 }
 
 /* A process that waits for a hung disk cannot be reaped, so it is not waited for. */
-static void child_kill(struct child *c)
+static void child_kill(struct gate_child *c)
 {
     if (child_runs(c)) {
         kill(c->pid, SIGKILL);
@@ -59,43 +56,65 @@ static void child_kill(struct child *c)
     c->pid = 0;
 }
 
-/* Returns true in the new child. */
-static bool child_restart(struct child *c)
+void gate_child_start(struct gate_child *c, const char *name, const struct process_options *o)
 {
-    pid_t parent = getpid();
-    if (child_runs(c) || clock_seconds() < c->began_at + RESTART_MS / 1000.0) {
-        return false;
+    struct errmsg em;
+    if (c->pid || clock_seconds() < c->next_at) {
+        return;
     }
-    c->began_at = clock_seconds();
-    c->pid = fork();
-    if (!c->pid) {
-        end_with_parent(parent, SIGKILL);
+    int rv = process_start(o, &c->pid, &em);
+    if (rv && !c->backoff_ms) {
+        report_warn("%s is not running, and will be tried again: %s", name, em.text);
+    } else if (!rv && c->backoff_ms) {
+        report_note("%s has started", name);
     }
-    return !c->pid;
+    c->backoff_ms = rv ? MIN(MAX(2 * c->backoff_ms, RESTART_MS), BACKOFF_MAX_MS) : 0;
+    c->next_at = clock_seconds() + MAX(c->backoff_ms, RESTART_MS) / 1000.0;
+}
+
+static int supervisor_run_feeder(void *arg)
+{
+    struct supervisor *v = arg;
+    prctl(PR_SET_NAME, "holdfast-feeder");
+    feeder_run(v->r, &v->server, &v->process, v->memory);
+    return 0;
+}
+
+static int supervisor_run_watcher(void *arg)
+{
+    struct supervisor *v = arg;
+    guard_watch(v->r, &v->server, &v->process, v->memory);
+    return 0;
+}
+
+static int supervisor_run_tester(void *arg)
+{
+    struct supervisor *v = arg;
+    prctl(PR_SET_NAME, "holdfast-volume");
+    volumes_run_tester(&v->memory->volumes, &v->server, v->tester);
 }
 
 static void supervisor_start_children(struct supervisor *v)
 {
-    if (child_restart(&v->feeder)) {
-        prctl(PR_SET_NAME, "holdfast-feeder");
-        feeder_run(v->r, &v->server, &v->process, v->memory);
-        _exit(0);
+    struct process_options o = {.arg = v, .death_signal = SIGKILL};
+    if (!child_runs(&v->feeder)) {
+        o.function = supervisor_run_feeder;
+        gate_child_start(&v->feeder, "the guard's feeder", &o);
     }
-    if (child_restart(&v->watcher)) {
-        guard_watch(v->r, &v->server, &v->process, v->memory);
-        _exit(0);
+    if (!child_runs(&v->watcher)) {
+        o.function = supervisor_run_watcher;
+        gate_child_start(&v->watcher, "the guard's watcher", &o);
     }
-    for (size_t i = 0; i < VOLUME_TESTERS; i++) {
-        if (child_runs(&v->testers[i])) {
-            continue;
-        }
-        volumes_forget_tester(&v->memory->volumes, i);
-        if (child_restart(&v->testers[i])) {
-            prctl(PR_SET_NAME, "holdfast-volume");
-            /* If it hangs, it must not keep the reader of the guard's output waiting. */
-            close(STDOUT_FILENO);
-            close(STDERR_FILENO);
-            volumes_run_tester(&v->memory->volumes, &v->server, i);
+    /* A tester that hangs must not keep the reader of the guard's output waiting. */
+    o = (struct process_options){.function = supervisor_run_tester,
+                                 .arg = v,
+                                 PROCESS_FDS(STDIN_FILENO),
+                                 .closes_other_fds = true,
+                                 .death_signal = SIGKILL};
+    for (v->tester = 0; v->tester < VOLUME_TESTERS; v->tester++) {
+        if (!child_runs(&v->testers[v->tester])) {
+            volumes_forget_tester(&v->memory->volumes, v->tester);
+            gate_child_start(&v->testers[v->tester], "a volume tester of the guard", &o);
         }
     }
 }
@@ -103,7 +122,7 @@ static void supervisor_start_children(struct supervisor *v)
 /* Their pids are kept, so that one that hangs gets no successor until it has ended. */
 static void supervisor_kill_testers(struct supervisor *v)
 {
-    for (struct child *c = v->testers; c < v->testers + VOLUME_TESTERS; c++) {
+    for (struct gate_child *c = v->testers; c < v->testers + VOLUME_TESTERS; c++) {
         if (child_runs(c)) {
             kill(c->pid, SIGKILL);
         }
@@ -124,7 +143,7 @@ static void supervisor_attend_server(struct supervisor *v)
 {
     unsigned seen = v->memory->pulse, silent_looks = 0;
     do {
-        silent_looks = v->memory->pulse == seen ? silent_looks + 1 : 0;
+        silent_looks = v->feeder.pid && v->memory->pulse == seen ? silent_looks + 1 : 0;
         seen = v->memory->pulse;
         if (silent_looks >= HANG_LOOKS) {
             child_kill(&v->feeder);

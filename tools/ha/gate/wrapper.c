@@ -10,18 +10,16 @@
  * the gate. All three become the server's user. The wrapper itself keeps its privileges, which the
  * server's command may need, and opens nothing in the data directory.
  *
- * Failure modes: the guard dies or is suspended: it is restarted. The wrapper is killed: the server
- * and the guard keep running. */
+ * Failure modes: the guard dies, is suspended or cannot be started: it is started again. The
+ * wrapper is killed: the server and the guard keep running. */
 #include "tools/ha/gate/gate.h"
 
 #include "protocol/base/mem.h"
-#include "tools/common/client/parent.h"
 #include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/rebuild.h"
 #include "tools/ha/gate/relax.h"
 #include "tools/ha/gate/start.h"
 
-#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,8 +27,7 @@
 #include <sys/wait.h>
 
 enum {
-    CANNOT_RUN = 127, /* exit status if the server's program is missing, as in a shell */
-    BY_SIGNAL = 128,  /* a shell adds this to the number of a signal */
+    BY_SIGNAL = 128, /* a shell adds this to the number of a signal */
     REQUEST_POLL_MS = 200,
     GUARD_PAUSE_MS = 100 /* before a guard that has died is started again */
 };
@@ -44,7 +41,9 @@ struct wrapper {
     const char *host_dir;
     sigset_t handled, mask_before;
     struct local_process server;
-    pid_t guard, leave; /* 0 or less: it does not run */
+    struct gate_child guard;
+    int guard_pause_ms; /* the next guard waits so long before it begins */
+    pid_t leave;        /* 0: it does not run */
 };
 
 /* The first process of a container has no default action for signals. */
@@ -53,24 +52,36 @@ static void wrapper_give_up(int number)
     _exit(BY_SIGNAL + number);
 }
 
-/* The plugin is linked at each start, because a container's directories do not outlive it. */
-static void wrapper_provide_barrier(const struct wrapper *w)
+static void wrapper_catch_stop_signals(void)
 {
+    for (size_t i = 0; i < sizeof STOP_SIGNALS / sizeof *STOP_SIGNALS; i++) {
+        signal(STOP_SIGNALS[i], wrapper_give_up);
+    }
+}
+
+/* The plugin is linked at each start, because a container's directories do not outlive it. */
+static int wrapper_prepare_server(void *arg, struct errmsg *)
+{
+    const struct wrapper *w = arg;
     if (w->s->dialect.preloads_barrier) {
         LOCAL_STR(list) = barrier_preload_list();
         setenv("LD_PRELOAD", list, 1);
     }
     barrier_provide_plugin(w->r, w->s, w->s->config.plugin_dir);
+    unsetenv("HOLDFAST_PASSWORD");
+    return 0;
 }
 
-static void wrapper_exec_server(const struct wrapper *w)
+static bool wrapper_start_server(struct wrapper *w)
 {
     LOCAL_BUF(options, RUN_TEXT_MAX);
+    struct errmsg em;
+    pid_t pid;
     char **argv = nullptr;
     size_t n = 0;
     for (char *const *word = w->s->options.command; *word; word++) {
         argv = mem_grow(argv, n + 2, sizeof *argv);
-        argv[n++] = *word;
+        argv[n++] = mem_str(*word);
     }
     start_put_options(w->s, &options);
     for (const char *line = buf_cstr(&options); *line; line = strchr(line, '\n') + 1) {
@@ -78,90 +89,104 @@ static void wrapper_exec_server(const struct wrapper *w)
         argv[n++] = mem_printf("--%.*s", (int)strcspn(line, "\n"), line);
     }
     argv[n] = nullptr;
-    wrapper_provide_barrier(w);
-    unsetenv("HOLDFAST_PASSWORD");
-    signal(SIGPIPE, SIG_DFL);
-    sigprocmask(SIG_SETMASK, &w->mask_before, nullptr);
-    execvp(argv[0], argv);
-    report_error(ERROR_program_failed, "cannot run %s: %s", argv[0], strerror(errno));
-    _exit(CANNOT_RUN);
+    struct process_options server = {(const char *const *)argv,         .searches_path = true,
+                                     .mask = &w->mask_before,           .default_signal = SIGPIPE,
+                                     .prepare = wrapper_prepare_server, .arg = w};
+    int rv = process_start(&server, &pid, &em);
+    while (n) {
+        mem_free(argv[--n]);
+    }
+    mem_free(argv);
+    if (rv == E_AGAIN) {
+        return run_fail(w->r, ERROR_system_error, "cannot start the server: %s", em.text);
+    }
+    if (rv) {
+        report_error(ERROR_program_failed, "%s", em.text);
+        _exit(PROCESS_NOT_STARTED);
+    }
+    w->server = local_process_open(pid);
+    return true;
 }
 
 /* The guard and `leave` keep the signals blocked, so a signal to the process group spares them. */
-static void wrapper_start_guard(struct wrapper *w, unsigned pause_ms)
+static int wrapper_run_guard(void *arg)
 {
-    w->guard = fork();
-    if (!w->guard) {
-        clock_sleep(pause_ms);
-        struct attempt attempt = run_attempt(w->r);
-        if (local_server_enter(w->r, w->s, true)) {
-            gate_guard(w->r, w->s, w->server.fd);
-        }
-        _exit(run_recover(w->r, attempt, "the guard failed"));
+    const struct wrapper *w = arg;
+    clock_sleep(w->guard_pause_ms);
+    struct attempt attempt = run_attempt(w->r);
+    if (local_server_enter(w->r, w->s, true)) {
+        gate_guard(w->r, w->s, w->server.fd);
     }
+    return run_recover(w->r, attempt, "the guard failed");
+}
+
+static int wrapper_run_leave(void *arg)
+{
+    const struct wrapper *w = arg;
+    struct attempt attempt = run_attempt(w->r);
+    if (local_server_enter(w->r, w->s, true)) {
+        gate_leave(w->r, w->s);
+    }
+    return run_recover(w->r, attempt, "the server stops without leaving");
 }
 
 static void wrapper_start_leave(struct wrapper *w)
 {
-    w->leave = fork();
-    if (!w->leave) {
-        struct attempt attempt = run_attempt(w->r);
-        if (local_server_enter(w->r, w->s, true)) {
-            gate_leave(w->r, w->s);
-        }
-        _exit(run_recover(w->r, attempt, "the server stops without leaving"));
-    }
-    if (w->leave < 0) {
+    struct errmsg em;
+    if (process_start(&(struct process_options){.function = wrapper_run_leave, .arg = w}, &w->leave,
+                      &em)) {
+        report_warn("the server stops without leaving: %s", em.text);
         kill(w->server.pid, SIGTERM);
     }
 }
 
+/* `status`: as from process_wait. */
 static void wrapper_end_like(const struct wrapper *w, int status)
 {
-    if (w->guard > 0) {
-        kill(w->guard, SIGKILL);
+    if (w->guard.pid) {
+        kill(w->guard.pid, SIGKILL);
     }
-    if (w->leave > 0) {
+    if (w->leave) {
         kill(w->leave, SIGKILL);
     }
-    if (WIFSIGNALED(status)) {
+    if (status < 0) {
         setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}); /* only the server's core is of use */
-        signal(WTERMSIG(status), SIG_DFL);
+        signal(-status, SIG_DFL);
         sigprocmask(SIG_UNBLOCK, &w->handled, nullptr);
-        raise(WTERMSIG(status));
+        raise(-status);
     }
-    _exit(WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status));
+    _exit(status < 0 ? BY_SIGNAL - status : status);
 }
 
 /* The machine may be rebooted next. */
-static void wrapper_sync_files(struct wrapper *w)
+static int wrapper_sync_files(void *arg)
 {
-    pid_t pid = fork();
-    if (!pid) {
-        if (local_server_enter(w->r, w->s, true)) {
-            relax_end_after_exit(w->r, w->s, w->server.pid);
-        }
-        _exit(0);
+    const struct wrapper *w = arg;
+    if (local_server_enter(w->r, w->s, true)) {
+        relax_end_after_exit(w->r, w->s, w->server.pid);
     }
-    if (pid > 0) {
-        waitpid(pid, nullptr, 0);
-    }
+    return 0;
 }
 
 static void wrapper_reap(struct wrapper *w)
 {
+    struct errmsg em;
     int status;
     for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
         if (WIFSTOPPED(status)) {
-            if (pid == w->guard) {
+            if (pid == w->guard.pid) {
                 kill(pid, SIGKILL);
             }
         } else if (pid == w->server.pid) {
-            wrapper_sync_files(w);
-            wrapper_end_like(w, status);
-        } else if (pid == w->guard) {
+            if (process_run(&(struct process_options){.function = wrapper_sync_files, .arg = w},
+                            &em)) {
+                report_warn("cannot sync the server's files: %s", em.text);
+            }
+            wrapper_end_like(w, WIFSIGNALED(status) ? -WTERMSIG(status) : WEXITSTATUS(status));
+        } else if (pid == w->guard.pid) {
             /* A guard that has failed would most likely fail again at once. */
-            wrapper_start_guard(w, WIFSIGNALED(status) ? GUARD_PAUSE_MS : 10 * GUARD_PAUSE_MS);
+            w->guard_pause_ms = WIFSIGNALED(status) ? GUARD_PAUSE_MS : 10 * GUARD_PAUSE_MS;
+            w->guard.pid = 0;
         } else if (pid == w->leave) {
             w->leave = 0;
             kill(w->server.pid, SIGTERM);
@@ -169,38 +194,47 @@ static void wrapper_reap(struct wrapper *w)
     }
 }
 
-/* Waits for the gate, and serves its request for a rebuild in another child. */
-static bool wrapper_await_gate(struct wrapper *w, pid_t gate, int *status)
+static int wrapper_run_rebuild(void *arg)
 {
-    LOCAL_PROCESS(process) = local_process_open(gate);
-    pid_t ended, rebuild = 0;
-    while (!(ended = waitpid(gate, status, WNOHANG))) {
-        if (!local_process_has_ended(&process, REQUEST_POLL_MS) && !rebuild &&
-            rebuild_is_requested(w->s) && !(rebuild = fork())) {
-            rebuild_serve_request(w->r, w->s, w->host_dir);
-            _exit(outcome_of(w->r->failure.name));
+    const struct wrapper *w = arg;
+    wrapper_catch_stop_signals();
+    rebuild_serve_request(w->r, w->s, w->host_dir);
+    return outcome_of(w->r->failure.name);
+}
+
+/* Waits for the gate, and serves its request for a rebuild in another child. Returns the gate's
+ * status. */
+static int wrapper_await_gate(struct wrapper *w, pid_t gate)
+{
+    struct gate_child rebuild = {};
+    int status = 0;
+    while (!process_wait(&gate, REQUEST_POLL_MS, &status)) {
+        if (!rebuild.pid && rebuild_is_requested(w->s)) {
+            gate_child_start(&rebuild, "the rebuild",
+                             &(struct process_options){.function = wrapper_run_rebuild, .arg = w});
         }
     }
-    return ended == gate;
+    return status;
 }
 
 /* If the gate refuses, it is the child that returns false, and so reports the failure. The wrapper
  * then ends with the child's status. */
 static bool wrapper_pass_gate(struct wrapper *w)
 {
+    struct errmsg em;
+    pid_t pid;
     int status;
-    pid_t wrapper = getpid(), pid = fork();
-    if (!pid) {
+    if (process_start(&(struct process_options){.death_signal = SIGKILL}, &pid, &em)) {
+        run_fail(w->r, ERROR_system_error, "cannot run the gate: %s", em.text);
+    } else if (!pid) {
+        wrapper_catch_stop_signals();
         if (local_server_enter(w->r, w->s, false)) {
-            end_with_parent(wrapper, SIGKILL); /* a change of the user would cancel this */
             gate_pass(w->r, w->s);
         }
         if (run_ok(w->r)) {
             _exit(OUTCOME_OK);
         }
-    } else if (pid < 0 || !wrapper_await_gate(w, pid, &status)) {
-        run_fail(w->r, ERROR_system_error, "cannot run the gate: %s", strerror(errno));
-    } else if (status) {
+    } else if ((status = wrapper_await_gate(w, pid))) {
         wrapper_end_like(w, status);
     }
     return run_ok(w->r);
@@ -212,34 +246,29 @@ void gate_wrap(struct run *r, struct local_server *s, const char *host_dir)
     bool stopping = false;
     sigemptyset(&w.handled);
     for (size_t i = 0; i < sizeof STOP_SIGNALS / sizeof *STOP_SIGNALS; i++) {
-        signal(STOP_SIGNALS[i], wrapper_give_up);
         sigaddset(&w.handled, STOP_SIGNALS[i]);
     }
     sigset_t stop_signals = w.handled;
     for (size_t i = 0; i < sizeof OTHER_SIGNALS / sizeof *OTHER_SIGNALS; i++) {
         sigaddset(&w.handled, OTHER_SIGNALS[i]);
     }
-    signal(SIGCHLD, SIG_DFL); /* if it were ignored, the status of a child would be lost */
+    wrapper_catch_stop_signals();
     if (!wrapper_pass_gate(&w)) {
         return;
     }
     sigprocmask(SIG_BLOCK, &w.handled, &w.mask_before);
-    pid_t pid = fork();
-    if (pid < 0) {
-        run_fail(r, ERROR_system_error, "cannot start the server: %s", strerror(errno));
+    if (!wrapper_start_server(&w)) {
         return;
     }
-    if (!pid) {
-        wrapper_exec_server(&w);
-    }
-    w.server = local_process_open(pid);
-    wrapper_start_guard(&w, 0);
     while (true) {
-        int number = sigwaitinfo(&w.handled, nullptr);
+        gate_child_start(&w.guard, "the guard",
+                         &(struct process_options){.function = wrapper_run_guard, .arg = &w});
+        struct timespec poll = {.tv_nsec = GUARD_PAUSE_MS * 1'000'000};
+        int number = sigtimedwait(&w.handled, nullptr, w.guard.pid ? nullptr : &poll);
         if (number == SIGCHLD) {
             wrapper_reap(&w);
         } else if (number > 0 && sigismember(&stop_signals, number) != 1) {
-            kill(pid, number);
+            kill(w.server.pid, number);
         } else if (number > 0 && !stopping) {
             stopping = true;
             wrapper_start_leave(&w);
