@@ -10,19 +10,17 @@ int cmd_recover(struct cli *cli)
         return report_usage(
             "recover: --data-dir DIR and --force-new-cluster are both needed; see: holdfast recover --help");
     }
-    char *dir =
-        (char *)(uintptr_t)cli->options.recover.data_dir; /* execv does not change its arguments */
-    char *args[] = {"holdfastd",
-                    "--force-new-cluster",
-                    "--data-dir",
-                    dir,
-                    cli->options.run.yes ? "--yes" : nullptr,
-                    nullptr};
+    const char *args[] = {"holdfastd",
+                          "--force-new-cluster",
+                          "--data-dir",
+                          cli->options.recover.data_dir,
+                          cli->options.run.yes ? "--yes" : nullptr,
+                          nullptr};
     return holdfastd_exec("recover", args);
 }
 
 int cmd_debug(struct cli *cli)
 {
-    char *args[] = {"holdfastd", "--inspect", cli->words[0], nullptr};
+    const char *args[] = {"holdfastd", "--inspect", cli->words[0], nullptr};
     return holdfastd_exec("debug", args);
 }

@@ -12,6 +12,7 @@
 #include "tools/setup/maintenance.h"
 
 #include "node/os/owner.h"
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/clock.h"
 #include "tools/common/client/holdfastd.h"
@@ -19,10 +20,8 @@
 #include "tools/setup/readiness.h"
 #include "tools/setup/service.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 
 enum {
     DRAIN_S = 30,         /* seconds of the drain; each look renews it */
@@ -42,30 +41,35 @@ struct restart {
 
 /* ---- the configuration ---- */
 
+static char *find_node_program(struct owner user, struct errmsg *em)
+{
+    AS_OWNER(user);
+    return holdfastd_find("holdfastd", em);
+}
+
 /* The check runs as the node's user, because root can read files that this user cannot. */
 static int check_configuration(const struct local_cluster *cluster)
 {
     const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", nullptr};
-    int status = 1;
+    struct process_options options = {
+        args, PROCESS_FDS(PROCESS_DEV_NULL, PROCESS_DEV_NULL, STDERR_FILENO),
+        .closes_other_fds = true,
+        .group = PROCESS_OWN_SESSION /* that user must not control root's terminal */};
     struct errmsg em;
     if (local_cluster_check(cluster, &em)) {
         return report_error(ERROR_invalid_configuration, "%s; no node was restarted", em.text);
     }
-    pid_t pid = fork();
-    if (!pid) {
-        setsid(); /* that user must not control root's terminal */
-        dup2(open("/dev/null", O_RDWR), STDIN_FILENO);
-        dup2(STDIN_FILENO, STDOUT_FILENO);
-        closefrom(STDERR_FILENO + 1);
-        _exit(!access(cluster->data_dir, F_OK) && owner_become_of(cluster->data_dir, &em)
-                  ? report_error(ERROR_unsafe_owner, "%s", em.text)
-                  : holdfastd_exec("restart", (char *const *)(uintptr_t)args));
+    if (!access(cluster->data_dir, F_OK) && owner_find(cluster->data_dir, &options.owner, &em)) {
+        return report_error(ERROR_invalid_configuration, "%s; no node was restarted", em.text);
     }
-    return pid > 0 && waitpid(pid, &status, 0) == pid && !status
+    LOCAL_STR(path) = find_node_program(options.owner, &em);
+    options.path = path;
+    return path && !process_run(&options, &em)
                ? OUTCOME_OK
-               : report_error(ERROR_invalid_configuration,
-                              "%s does not pass holdfastd --check-config; no node was restarted",
-                              cluster->config);
+               : report_error(
+                     ERROR_invalid_configuration,
+                     "%s does not pass holdfastd --check-config (%s); no node was restarted",
+                     cluster->config, em.text);
 }
 
 /* ---- one node ---- */

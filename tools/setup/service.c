@@ -10,6 +10,7 @@
 #include "tools/setup/service.h"
 
 #include "node/os/owner.h"
+#include "node/os/process.h"
 #include "protocol/admin/ports.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/clock.h"
@@ -21,12 +22,10 @@
 #include <ini.h>
 #include <limits.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 
 enum {
     START_S = 90,    /* time limit for a start, as in systemd */
@@ -89,43 +88,36 @@ char *service_log_command(const struct service *s)
 
 /* ---- systemd ---- */
 
-static bool systemctl_succeeds(const struct service *s, const char *verb)
+static bool systemctl_succeeds(const struct service *s, const char *verb, struct errmsg *em)
 {
     const char *argv[] = {"systemctl", "--quiet", verb, s->unit, nullptr};
-    pid_t pid;
-    int status;
-    return !posix_spawnp(&pid, argv[0], nullptr, nullptr, (char **)(uintptr_t)argv, environ) &&
-           waitpid(pid, &status, 0) == pid && !status;
+    return !process_run(&(struct process_options){argv, .searches_path = true}, em);
 }
 
 static int systemctl(const struct service *s, const char *verb)
 {
     LOCAL_STR(log) = service_log_command(s);
-    return systemctl_succeeds(s, verb)
+    struct errmsg em;
+    return systemctl_succeeds(s, verb, &em)
                ? OUTCOME_OK
-               : report_error(ERROR_program_failed, "systemctl %s %s failed; see: %s", verb,
-                              s->unit, log);
+               : report_error(ERROR_program_failed, "systemctl %s %s failed (%s); see: %s", verb,
+                              s->unit, em.text, log);
 }
 
 /* 0: the service does not run, or systemd does not answer. */
 static pid_t systemctl_main_pid(const struct service *s)
 {
     const char *argv[] = {"systemctl", "show", "--value", "--property=MainPID", s->unit, nullptr};
-    posix_spawn_file_actions_t actions;
     char text[32] = "";
     int ends[2];
-    pid_t child;
     if (pipe2(ends, O_CLOEXEC)) {
         return 0;
     }
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-    int failure = posix_spawnp(&child, argv[0], &actions, nullptr, (char **)(uintptr_t)argv,
-                               environ);
-    posix_spawn_file_actions_destroy(&actions);
+    int rv = process_run(
+        &(struct process_options){argv, .searches_path = true, PROCESS_FDS(STDIN_FILENO, ends[1])},
+        nullptr);
     close(ends[1]);
-    bool answered = !failure && waitpid(child, nullptr, 0) == child &&
-                    read(ends[0], text, sizeof text - 1) > 0;
+    bool answered = !rv && read(ends[0], text, sizeof text - 1) > 0;
     close(ends[0]);
     return answered ? (pid_t)strtol(text, nullptr, 10) : 0;
 }
@@ -146,39 +138,39 @@ static pid_t detached_pid(const struct service *s)
     return locked && lock.l_pid > 0 ? lock.l_pid : 0;
 }
 
-/* Runs in the child, whose output goes to the log already. Returns only after a failure. */
-static void detached_exec(const struct service *s)
+/* Runs in the child. */
+static int detached_lock(void *pid_path, struct errmsg *em)
+{
+    umask(077);
+    int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
+    if (pid_file < 0 || fcntl(pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) ||
+        ftruncate(pid_file, 0) || dprintf(pid_file, "%d\n", (int)getpid()) < 0) {
+        return err_errno(em, errno, "cannot lock and write %s", (char *)pid_path);
+    }
+    return 0;
+}
+
+/* The process keeps none of the caller's descriptors. Otherwise a script that reads our output, or
+ * holds a lock, would wait for the end of the node. */
+static int detached_start_process(const struct service *s, int log, pid_t *pid, struct errmsg *em)
 {
     LOCAL_STR(pid_path) = service_path(s, "pid");
     LOCAL_STR(config) = mem_printf("%s/%s.conf", s->dir, s->name);
     const char *node[] = {"holdfastd", "--config", config, nullptr};
     const char *watch[] = {"holdfast-watch", "--all", "--dir", s->dir, nullptr};
-    int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
-    if (pid_file < 0 || fcntl(pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) ||
-        ftruncate(pid_file, 0) || dprintf(pid_file, "%d\n", (int)getpid()) < 0 || chdir("/")) {
-        report_error(ERROR_file_error, "cannot lock and write %s: %s", pid_path, strerror(errno));
-        return;
-    }
-    holdfastd_exec("start", (char *const *)(uintptr_t)(s->listens.is_path ? node : watch));
-}
-
-/* The process keeps none of the caller's descriptors. Otherwise a script that reads our output, or
- * holds a lock, would wait for the end of the node. */
-static pid_t detached_fork(const struct service *s, int log)
-{
-    pid_t pid = fork();
-    if (pid) {
-        return pid;
-    }
-    setsid();
-    umask(077);
-    signal(SIGINT, SIG_DFL); /* a shell ignores it in the commands that it runs in the background */
-    dup2(log, STDOUT_FILENO);
-    dup2(log, STDERR_FILENO);
-    dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1);
-    detached_exec(s);
-    _exit(OUTCOME_FAILED);
+    const char *const *argv = s->listens.is_path ? node : watch;
+    LOCAL_STR(path) = holdfastd_find(argv[0], em);
+    struct process_options options = {
+        argv,
+        path,
+        PROCESS_FDS(PROCESS_DEV_NULL, log, log),
+        .closes_other_fds = true,
+        .default_signal = SIGINT, /* a shell ignores it in its background commands */
+        .group = PROCESS_OWN_SESSION,
+        .dir = "/",
+        .prepare = detached_lock,
+        .arg = pid_path};
+    return path ? process_start(&options, pid, em) : E_NOTFOUND;
 }
 
 /* `from`: the size of the log before the start. */
@@ -196,7 +188,7 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
 {
     for (double begin = clock_seconds(); clock_seconds() - begin < START_S; usleep(LOOK_US)) {
         bool ready = detached_pid(s) && conn_is_listening(&s->listens);
-        if (waitpid(child, nullptr, WNOHANG) == child && !detached_pid(s)) {
+        if (process_wait(&child, 0, nullptr) && !detached_pid(s)) {
             return detached_report_end(s, log, from);
         }
         if (ready) {
@@ -242,9 +234,11 @@ static int detached_start(const struct service *s)
         return report_error(ERROR_file_error, "cannot open %s: %s", path, strerror(errno));
     }
     off_t from = lseek(log, 0, SEEK_END);
-    pid_t child = detached_fork(s, log);
-    int rv = child < 0
-                 ? report_error(ERROR_system_error, "cannot start a process: %s", strerror(errno))
+    struct errmsg em;
+    pid_t child = 0;
+    /* Another command may have started the program at the same time, and have taken the lock. */
+    int rv = detached_start_process(s, log, &child, &em) && !detached_pid(s)
+                 ? report_error(ERROR_program_failed, "cannot start %s: %s", s->name, em.text)
                  : detached_wait_ready(s, child, log, from);
     close(log);
     return rv;
@@ -267,30 +261,32 @@ static int detached_stop(const struct service *s)
     return OUTCOME_OK;
 }
 
+static int detached_stop_and_start(void *s)
+{
+    int rv = detached_check_owner(s);
+    rv = rv ? rv : detached_stop(s);
+    return rv ? rv : detached_start(s);
+}
+
 /* A child in a session of its own does the work, so that it is finished even if this command is
  * interrupted. Otherwise the program would stay down, and look as if somebody had stopped it on
  * purpose. */
-static int detached_restart(const struct service *s)
+static int detached_restart(struct service s)
 {
-    int status = 1;
-    pid_t child = fork();
-    if (!child) {
-        setsid();
-        int rv = detached_check_owner(s);
-        rv = rv ? rv : detached_stop(s);
-        _exit(rv ? rv : detached_start(s));
-    }
-    return child > 0 && waitpid(child, &status, 0) == child && !status
+    struct errmsg em;
+    struct process_options options = {
+        .function = detached_stop_and_start, .arg = &s, .group = PROCESS_OWN_SESSION};
+    return !process_run(&options, &em)
                ? OUTCOME_OK
-               : report_error(ERROR_program_failed, "cannot restart %s; see %s/%s/log", s->name,
-                              s->dir, s->name);
+               : report_error(ERROR_program_failed, "cannot restart %s (%s); see %s/%s/log", s.name,
+                              em.text, s.dir, s.name);
 }
 
 /* ---- both ways ---- */
 
 bool service_runs(const struct service *s)
 {
-    return s->dir[0] ? detached_pid(s) != 0 : systemctl_succeeds(s, "is-active");
+    return s->dir[0] ? detached_pid(s) != 0 : systemctl_succeeds(s, "is-active", nullptr);
 }
 
 /* After an upgrade, the link reads "/usr/sbin/holdfastd (deleted)". */
@@ -314,5 +310,5 @@ int service_start(const struct service *s)
 
 int service_restart(const struct service *s)
 {
-    return s->dir[0] ? detached_restart(s) : systemctl(s, "restart");
+    return s->dir[0] ? detached_restart(*s) : systemctl(s, "restart");
 }

@@ -17,6 +17,7 @@
  * of their end after a restart, too. */
 #include "tools/watch/watch.h"
 
+#include "node/os/process.h"
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
@@ -25,10 +26,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 enum {
@@ -54,8 +53,6 @@ struct seen_problem {
     enum { NOT_TOLD, TOLD_HERE, TOLD_BY_LEADER } told;
 };
 
-extern char **environ;
-
 /* ---- running the hook ---- */
 
 static bool hook_start(struct hook *hook, const struct seen_problem *p, const char *event)
@@ -64,7 +61,7 @@ static bool hook_start(struct hook *hook, const struct seen_problem *p, const ch
     const char *const argv[] = {hook->program, event,         f[KIND],  f[SUBJECT],
                                 f[TEXT],       f[SEVERITY],   f[SINCE], f[ACTION],
                                 f[COMMAND],    hook->cluster, nullptr};
-    posix_spawnattr_t attributes;
+    struct errmsg em;
     struct hook_run *run = hook->running;
     while (run < hook->running + HOOK_RUNNING_MAX && run->pid) {
         run++;
@@ -73,18 +70,12 @@ static bool hook_start(struct hook *hook, const struct seen_problem *p, const ch
         report_note("%s is waiting: %d hooks are already running", hook->program, HOOK_RUNNING_MAX);
         return false;
     }
-    /* a process group of its own, which can be killed as a whole */
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP);
-    int rv = posix_spawn(&run->pid, hook->program, nullptr, &attributes, (char **)(uintptr_t)argv,
-                         environ);
-    posix_spawnattr_destroy(&attributes);
     run->since = clock_seconds();
-    if (rv) {
-        run->pid = 0;
-        report_note("cannot run %s: %s", hook->program, strerror(rv));
+    if (process_start(&(struct process_options){argv, .group = PROCESS_OWN_GROUP}, &run->pid,
+                      &em)) {
+        report_note("%s", em.text);
     }
-    return rv == 0;
+    return run->pid;
 }
 
 void hook_reap(struct hook *hook)
@@ -92,14 +83,10 @@ void hook_reap(struct hook *hook)
     for (size_t i = 0; i < HOOK_RUNNING_MAX; i++) {
         struct hook_run *run = &hook->running[i];
         int status = 0;
-        if (run->pid && waitpid(run->pid, &status, WNOHANG) == run->pid) {
-            run->pid = 0;
-            if (status) {
-                report_note("%s has failed (status %d)", hook->program,
-                            WIFEXITED(status) ? WEXITSTATUS(status) : -WTERMSIG(status));
-            }
-        } else if (run->pid && clock_seconds() - run->since > LIMIT_S) {
+        if (!process_wait(&run->pid, 0, &status) && clock_seconds() - run->since > LIMIT_S) {
             kill(-run->pid, SIGKILL);
+        } else if (status) {
+            report_note("%s has failed (status %d)", hook->program, status);
         }
     }
 }

@@ -9,7 +9,7 @@
 
 #include "build.h"
 #include "node/os/descriptors.h"
-#include "tools/common/client/parent.h"
+#include "node/os/process.h"
 
 #include <getopt.h>
 #include <malloc.h>
@@ -79,7 +79,7 @@ static void read_command_line(int argc, char **argv)
         case 'k': o->key = optarg; break;
         case 'a': o->alarm_command = optarg; break;
         case 't': o->alarm_state = optarg; break;
-        case 'p': end_with_parent((pid_t)strtol(optarg, nullptr, 10), SIGTERM); break;
+        case 'p': process_end_with_parent((pid_t)strtol(optarg, nullptr, 10), SIGTERM); break;
         case 'V': printf("holdfast-watch %s\n", HOLDFAST_VERSION); exit(OUTCOME_OK);
         case 'h': exit(usage(stdout, OUTCOME_OK));
         default: exit(usage(stderr, OUTCOME_USAGE));

@@ -10,22 +10,21 @@
 
 #include "node/os/confine.h"
 #include "node/os/owner.h"
+#include "protocol/base/check.h"
 #include "protocol/base/cursor.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/archive_impl.h"
 #include "tools/backup/archive/opener.h"
 #include "tools/backup/archive/remote_impl.h"
 #include "tools/common/client/input.h"
-#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 
 enum { READ_OBJECT, LIST_FOLDER, LIST_DEEP };
 enum { MESSAGE_MAX = OBJECT_MAX, CA_FILE_MAX = 16 << 20, TICK_MS = 250 };
@@ -80,19 +79,14 @@ static int downloader_drop_privileges(const char *dir, struct errmsg *em)
 }
 
 int downloader_become(struct archive_access *access, const char *cluster, const char *dir,
-                      pid_t parent, struct archive **out, struct errmsg *em)
+                      struct archive **out, struct errmsg *em)
 {
     struct archive *with_key = nullptr; /* stays open as long as the process lives */
-    sigset_t all;
-    sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, nullptr); /* the parent decides what a signal means */
-    (void)setsid();                              /* or it could type into the operator's terminal */
-    end_with_parent(parent, SIGKILL);
+    CHECK(getsid(0) == getpid());       /* see DOWNLOADER_OPTIONS */
     int rv = archive_prepare(access, cluster, &with_key, em);
     rv = rv ? rv : opener_start(access, em);
     rv = rv ? rv : downloader_copy_ca_file(access, em);
     rv = rv ? rv : downloader_drop_privileges(dir, em);
-    end_with_parent(parent, SIGKILL); /* a change of user has cleared it */
     rv = rv ? rv : archive_open_beside(with_key, access, out, em);
     return rv ? rv : archive_find_cluster(*out, em);
 }
@@ -174,15 +168,12 @@ static int downloader_carry_out(struct archive *a, struct cur *request, struct b
 }
 
 /* A failure to become a downloader is the answer to every request. */
-[[noreturn]] static void downloader_serve(struct archive_access access, int socket, pid_t parent)
+static int downloader_serve(void *access)
 {
     struct archive *a = nullptr;
     struct errmsg em = {""};
     LOCAL_BUF(message, MESSAGE_MAX);
-    (void)dup2(socket, STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1);
-    int failure = downloader_become(&access, "unused", nullptr, parent, &a,
-                                    &em); /* keys are complete */
+    int failure = downloader_become(access, "unused", nullptr, &a, &em); /* keys are complete */
     while (!message_receive(nullptr, STDIN_FILENO, &message)) {
         LOCAL_BUF(record, MESSAGE_MAX);
         LOCAL_BUF(content, MESSAGE_MAX);
@@ -201,7 +192,7 @@ static int downloader_carry_out(struct archive *a, struct cur *request, struct b
         }
         (void)message_send(STDIN_FILENO, &message);
     }
-    _exit(0);
+    return 0;
 }
 
 /* ---- the command's side ---- */
@@ -281,29 +272,27 @@ int downloader_list(struct remote *r, const struct remote_listing *listing, stru
     return rv;
 }
 
-static int downloader_start(struct remote *r, const struct archive_access *access,
-                            struct errmsg *em)
+static int downloader_start(struct remote *r, struct archive_access access, struct errmsg *em)
 {
     int ends[2];
-    pid_t parent = getpid();
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) {
         return err_errno(em, errno, "cannot create a socket");
     }
-    r->downloader = MEM_NEW(struct downloader, .pid = fork(), .socket = ends[0]);
-    if (!r->downloader->pid) {
-        downloader_serve(*access, ends[1], parent);
-    }
-    int rv = r->downloader->pid < 0 ? err_errno(em, errno, "cannot start a process") : 0;
+    r->downloader = MEM_NEW(struct downloader, .socket = ends[0]);
+    struct process_options options = {.function = downloader_serve,
+                                      .arg = &access,
+                                      PROCESS_FDS(ends[1], STDOUT_FILENO, STDERR_FILENO),
+                                      .closes_other_fds = true,
+                                      DOWNLOADER_OPTIONS};
+    int rv = process_start(&options, &r->downloader->pid, em);
     close(ends[1]);
     return rv;
 }
 
 void downloader_stop(struct downloader *downloader)
 {
-    if (downloader && downloader->pid > 0) {
-        (void)kill(downloader->pid, SIGKILL);
-        while (waitpid(downloader->pid, nullptr, 0) < 0 && errno == EINTR) {
-        }
+    if (downloader) {
+        process_kill(&downloader->pid);
     }
     if (downloader && downloader->socket >= 0) {
         close(downloader->socket);
@@ -315,7 +304,7 @@ int downloader_open(const struct archive_access *access, const char *cluster, st
                     struct errmsg *em)
 {
     int rv = archive_prepare(access, cluster, out, em);
-    rv = rv ? rv : downloader_start((*out)->remote, access, em);
+    rv = rv ? rv : downloader_start((*out)->remote, *access, em);
     rv = rv ? rv : archive_find_cluster(*out, em);
     if (rv) {
         archive_close(*out);

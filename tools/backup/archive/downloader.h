@@ -6,16 +6,19 @@
 #ifndef HOLDFAST_TOOLS_BACKUP_ARCHIVE_DOWNLOADER_H
 #define HOLDFAST_TOOLS_BACKUP_ARCHIVE_DOWNLOADER_H
 
+#include "node/os/process.h"
 #include "tools/backup/archive/archive.h"
 
-#include <sys/types.h>
+/* The process_options of a child that becomes a downloader. Without its own session, it could type
+ * into the operator's terminal. */
+#define DOWNLOADER_OPTIONS \
+    .blocks_signals = true, .death_signal = SIGKILL, .group = PROCESS_OWN_SESSION
 
-/* Opens an archive like archive_open, and turns this process into a downloader. Call it directly
- * after fork; the process is killed when `parent` ends. It may write in `dir` (NULL: nowhere),
- * which becomes its working directory. *access is changed, so that archive_open_beside works with
- * it. */
+/* Opens an archive like archive_open, and turns such a child into a downloader. It may write in
+ * `dir` (nullptr: nowhere), which becomes its working directory. *access is changed, so that
+ * archive_open_beside works with it. */
 int downloader_become(struct archive_access *access, const char *cluster, const char *dir,
-                      pid_t parent, struct archive **out, struct errmsg *em);
+                      struct archive **out, struct errmsg *em);
 
 /* Like archive_open, but only for reading, and this process keeps its privileges. A downloader does
  * the listings and the downloads, and passes on the names and the contents of the objects. */

@@ -7,6 +7,7 @@
 #include "tools/backup/archive/opener.h"
 
 #include "node/os/owner.h"
+#include "node/os/process.h"
 #include "tools/backup/archive/s3_credentials.h"
 #include "tools/backup/archive/s3_url.h"
 
@@ -103,31 +104,32 @@ static void opener_answer(const struct archive_access *access, const struct open
     }
 }
 
-[[noreturn]] static void opener_serve(const struct archive_access *access, int socket)
+static int opener_serve(void *access)
 {
     struct opener_question q;
-    (void)dup2(socket, STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1);
     while (recv(STDIN_FILENO, &q, sizeof q, 0) == sizeof q) {
         q.path[sizeof q.path - 1] = 0;
         opener_answer(access, &q);
     }
-    _exit(0);
+    return 0;
 }
 
 int opener_start(const struct archive_access *access, struct errmsg *em)
 {
     int ends[2];
-    pid_t pid = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) ? -1 : fork();
-    if (pid < 0) {
-        return err_errno(em, errno, "cannot start a process");
+    pid_t pid;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends)) {
+        return err_errno(em, errno, "cannot create a socket");
     }
-    if (!pid) {
-        opener_serve(access, ends[1]);
-    }
+    struct archive_access copy = *access;
+    struct process_options options = {.function = opener_serve,
+                                      .arg = &copy,
+                                      PROCESS_FDS(ends[1], STDOUT_FILENO, STDERR_FILENO),
+                                      .closes_other_fds = true};
+    int rv = process_start(&options, &pid, em);
     close(ends[1]);
     opener.socket = ends[0];
-    return 0;
+    return rv;
 }
 
 /* ---- the process that asks ---- */

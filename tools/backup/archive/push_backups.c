@@ -5,14 +5,13 @@
  * names a task until its result is recorded, so a child may be killed at any time. */
 #include "tools/backup/archive/push_impl.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "protocol/dialect/dialect.h"
 #include "tools/common/client/clock.h"
-#include "tools/common/client/parent.h"
 #include "tools/common/client/quote.h"
 
 #include <signal.h>
-#include <sys/wait.h>
 
 enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
 
@@ -51,6 +50,26 @@ static int push_delete_backup(struct push *p, const char *id)
     return rv ? rv : push_backup_step(p, id, "DELETED");
 }
 
+struct backup_task {
+    struct push *p;
+    const char *id;
+    int (*work)(struct push *p, const char *id);
+};
+
+static int push_run_task(void *arg)
+{
+    const struct backup_task *task = arg;
+    struct push *p = task->p;
+    p->node->conn = nullptr;
+    int rv = place_open(&p->orders.place, &p->archive, &p->em);
+    rv = rv ? rv : task->work(p, task->id);
+    if (rv && rv != E_AGAIN) {
+        report_warn("backup %s: %s", task->id, p->em.text);
+    }
+    node_close(p->node);
+    return rv && rv != E_AGAIN;
+}
+
 static void push_tend_child(struct push *p, struct backup_child *child, const struct backup_id *id,
                             int (*task)(struct push *p, const char *id))
 {
@@ -60,30 +79,25 @@ static void push_tend_child(struct push *p, struct backup_child *child, const st
     if (child->pid && child->epoch != p->orders.epoch) {
         kill(child->pid, SIGKILL);
     }
-    if (child->pid && waitpid(child->pid, &status, WNOHANG) != 0) {
-        child->pid = 0;
+    if (child->pid && process_wait(&child->pid, 0, &status)) {
         child->repeat_at = clock_seconds() + (status ? RETRY_S : REPEAT_S);
     }
     if (child->pid || !p->orders.running || !p->orders.chosen || !backup_id_is_valid(id->text) ||
         (!strcmp(id->text, child->id.text) && clock_seconds() < child->repeat_at)) {
         return;
     }
-    pid_t parent = getpid(), pid = fork();
-    if (pid) {
-        *child =
-            (struct backup_child){.pid = pid > 0 ? pid : 0, .epoch = p->orders.epoch, .id = *id};
-        return;
+    struct errmsg em;
+    struct process_options options = {
+        .function = push_run_task,
+        .arg = &(struct backup_task){p, id->text, task},
+        PROCESS_FDS(STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO),
+        .closes_other_fds = true, /* an open binlog file could not be freed by a purge */
+        .death_signal = SIGKILL};
+    *child = (struct backup_child){.epoch = p->orders.epoch, .id = *id};
+    if (process_start(&options, &child->pid, &em)) {
+        report_warn("backup %s: %s", id->text, em.text);
+        child->repeat_at = clock_seconds() + RETRY_S;
     }
-    end_with_parent(parent, SIGKILL);
-    closefrom(STDERR_FILENO + 1); /* an open binlog file could not be freed by a purge */
-    p->node->conn = nullptr;
-    int rv = place_open(&p->orders.place, &p->archive, &p->em);
-    rv = rv ? rv : task(p, id->text);
-    if (rv && rv != E_AGAIN) {
-        report_warn("backup %s: %s", id->text, p->em.text);
-    }
-    node_close(p->node);
-    _exit(rv && rv != E_AGAIN);
 }
 
 void push_tend_backups(struct push *p)

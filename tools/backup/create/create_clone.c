@@ -7,6 +7,7 @@
  * the server would continue, so a watchdog process then kills the statement. */
 #include "tools/backup/create/create_impl.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/units.h"
 #include "tools/common/client/progress.h"
@@ -18,10 +19,8 @@
 #include <ftw.h>
 #include <inttypes.h>
 #include <libgen.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
-#include <sys/wait.h>
 
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
@@ -101,55 +100,43 @@ static bool staging_is_deadlocked(struct creation *c, const char *dir, struct ap
 }
 
 struct watchdog {
+    struct creation *c;
+    const char *session_id, *dir;
     pid_t pid;
     int lifeline;
 };
 
 /* CLONE creates missing directories, so the removal of the scratch directory has to be repeated. */
-[[noreturn]] static void staging_watch(struct creation *c, const char *session_id, const char *dir,
-                                       int lifeline)
+static int staging_cancel_clone(void *arg)
 {
-    struct run *r = c->r;
+    const struct watchdog *w = arg;
+    struct run *r = w->c->r;
     LOCAL_SERVER(s);
-    LOCAL_STR(path) = mem_str(dir);
-    sigset_t all;
-    char byte;
-    sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, nullptr);
-    (void)setsid();
-    (void)dup2(lifeline, STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1);
-    while (read(STDIN_FILENO, &byte, 1) > 0) {
-    }
-    server_connect(r, &s, c->server.name);
-    while (server_ask(r, &s, "KILL %s", session_id)) { /* fails when the session is gone */
+    LOCAL_STR(path) = mem_str(w->dir);
+    server_connect(r, &s, w->c->server.name);
+    while (server_ask(r, &s, "KILL %s", w->session_id)) { /* fails when the session is gone */
         clock_nap();
     }
-    scratch_remove_tree(dirname(path), c->local.user);
-    _exit(0);
+    scratch_remove_tree(dirname(path), w->c->local.user);
+    return 0;
 }
 
 static struct watchdog staging_start_watchdog(struct creation *c, struct server *session,
                                               const char *dir)
 {
     LOCAL_STR(id) = mem_str(server_value(c->r, session, "SELECT CONNECTION_ID()"));
-    int ends[2] = {-1, -1};
-    pid_t pid = !run_ok(c->r) || pipe2(ends, O_CLOEXEC) ? -1 : fork();
-    if (pid < 0) {
-        run_fail(c->r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
-    } else if (!pid) {
-        staging_watch(c, id, dir, ends[0]);
+    struct watchdog w = {c, id, dir, .lifeline = -1};
+    struct errmsg em;
+    if (run_ok(c->r) &&
+        process_start_watchdog(staging_cancel_clone, &w, true, &w.pid, &w.lifeline, &em)) {
+        run_fail(c->r, ERROR_system_error, "%s", em.text);
     }
-    close(ends[0]);
-    return (struct watchdog){pid, ends[1]};
+    return (struct watchdog){.pid = w.pid, .lifeline = w.lifeline};
 }
 
-static void staging_stop_watchdog(const struct watchdog *w)
+static void staging_stop_watchdog(struct watchdog *w)
 {
-    if (w->pid > 0) {
-        kill(w->pid, SIGKILL);
-        (void)waitpid(w->pid, nullptr, 0);
-    }
+    process_kill(&w->pid);
     close(w->lifeline);
 }
 

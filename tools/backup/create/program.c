@@ -6,9 +6,8 @@
 #include "tools/backup/create/program.h"
 
 #include "node/os/descriptors.h"
-#include "node/os/no_network.h"
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
-#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,14 +18,13 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 
 /* clang-format off */
 #define MSG_NO_LANDLOCK \
     "Landlock is not available (it needs Linux 5.19, and must be enabled). The programs that read the archive are not confined to their directory: they can use all files of their user"
 /* clang-format on */
 
-enum { POLL_US = 5000, LOG_LINE_MAX = 64 << 10, LINES_SHOWN = 4, LINE_SHOWN_MAX = 400 };
+enum { LOG_LINE_MAX = 64 << 10, LINES_SHOWN = 4, LINE_SHOWN_MAX = 400 };
 
 struct program {
     char name[64];
@@ -159,74 +157,58 @@ static void program_set_environment(const char *const *extra)
     }
 }
 
-[[noreturn]] static void program_exec(const struct program_options *o, int log, pid_t parent)
+static int program_prepare(void *arg, struct errmsg *em)
 {
-    struct errmsg em;
-    sigset_t none;
-    char **argv;
-    memcpy(&argv, &o->argv, sizeof argv); /* execv lacks the const */
-    sigemptyset(&none);
-    (void)setsid();
-    (void)signal(SIGPIPE, SIG_DFL);
-    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
-    (void)dup2(o->in ? o->in : open("/dev/null", O_RDONLY), STDIN_FILENO);
-    (void)dup2(o->out ? o->out : log, STDOUT_FILENO);
-    (void)dup2(log, STDERR_FILENO);
-    int rv = o->confinement ? no_network_enter(&em) : 0;
-    closefrom(STDERR_FILENO + 1);
+    const struct program_options *o = arg;
     umask(0027);
     descriptors_raise_limit(); /* a backup tool keeps the files of all tables open */
-    if (!rv && !owner_become(o->owner, &em)) {
-        end_with_parent(parent, SIGKILL); /* a change of user would clear it */
-        program_set_environment(o->env);
-        if (o->dir ? chdir(o->dir) : chdir("/")) {
-            err_errno(&em, errno, "cannot enter %s", o->dir ? o->dir : "/");
-        } else if (!o->confinement || !program_confine(o, &em)) {
-            execv(argv[0], argv);
-            err_errno(&em, errno, "cannot run %s", argv[0]);
-        }
-    }
-    fprintf(stderr, "%s\n", em.text);
-    _exit(127);
+    program_set_environment(o->env);
+    return o->confinement ? program_confine(o, em) : 0;
 }
 
-[[noreturn]] static void program_watch(pid_t group, int lifeline)
+static int program_kill_group(void *pid)
 {
-    sigset_t all;
-    char byte;
-    sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, nullptr);
-    (void)setsid();
-    (void)dup2(lifeline, STDIN_FILENO);
-    closefrom(STDOUT_FILENO);
-    while (read(STDIN_FILENO, &byte, 1) > 0) {
+    return kill(-*(pid_t *)pid, SIGKILL);
+}
+
+static int program_start_processes(struct program *p, struct program_options o, struct errmsg *em)
+{
+    if (p->log < 0 || fcntl(p->log, F_SETFL, O_APPEND)) {
+        (void)err_errno(em, errno, "cannot create the log of %s", p->name);
+        return E_AGAIN;
     }
-    (void)kill(-group, SIGKILL);
-    _exit(0);
+    struct process_options options = {
+        o.argv,
+        PROCESS_FDS(o.in ? o.in : PROCESS_DEV_NULL, o.out ? o.out : p->log, p->log),
+        .closes_other_fds = true,
+        .mask = &(sigset_t){},
+        .default_signal = SIGPIPE,
+        .death_signal = SIGKILL,
+        .group = PROCESS_OWN_SESSION,
+        .has_no_network = o.confinement,
+        .owner = o.owner,
+        .dir = o.dir ? o.dir : "/",
+        .prepare = program_prepare,
+        .arg = &o};
+    int rv = process_start(&options, &p->pid, em);
+    return rv ? rv
+              : process_start_watchdog(program_kill_group, &p->pid, false, &p->watchdog,
+                                       &p->lifeline, em);
 }
 
 struct program *program_start(struct run *r, const struct program_options *o)
 {
-    struct program *p = mem_new(sizeof *p);
-    pid_t parent = getpid();
-    int ends[2] = {-1, -1};
-    p->log = memfd_create("log", MFD_CLOEXEC);
-    if (run_check_interrupt(r) && p->log >= 0 && !fcntl(p->log, F_SETFL, O_APPEND) &&
-        !pipe2(ends, O_CLOEXEC)) {
-        snprintf(p->name, sizeof p->name, "%s", basename(o->argv[0]));
-        if (!(p->pid = fork())) {
-            program_exec(o, p->log, parent);
-        }
-        if (p->pid > 0 && !(p->watchdog = fork())) {
-            program_watch(p->pid, ends[0]);
-        }
+    struct program *p = MEM_NEW(struct program, .lifeline = -1,
+                                .log = memfd_create("log", MFD_CLOEXEC));
+    struct errmsg em;
+    snprintf(p->name, sizeof p->name, "%s", basename(o->argv[0]));
+    int rv = run_check_interrupt(r) ? program_start_processes(p, *o, &em) : 0;
+    if (rv) {
+        run_fail(r, rv == E_AGAIN ? ERROR_system_error : ERROR_program_failed, "%s", em.text);
     }
-    p->lifeline = ends[1];
-    if (p->watchdog <= 0) {
-        run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
+    if (!p->watchdog) {
         program_free(&p);
     }
-    close(ends[0]);
     if (o->in) {
         close(o->in);
     }
@@ -239,23 +221,18 @@ struct program *program_start(struct run *r, const struct program_options *o)
 /* The process is reaped only in program_free, so that its id cannot be reused before. */
 bool program_poll(struct run *r, struct program *p, int ms)
 {
-    siginfo_t info = {.si_pid = 0};
+    int status = 0;
     if (!p || p->has_ended) {
         return true;
     }
-    for (double end = clock_seconds() + ms / 1e3;
-         !waitid(P_PID, (id_t)p->pid, &info, WEXITED | WNOHANG | WNOWAIT) && !info.si_pid;
-         usleep(POLL_US)) {
-        if (clock_seconds() >= end) {
-            return false;
-        }
+    if (!process_has_ended(p->pid, ms, &status)) {
+        return false;
     }
     p->has_ended = true;
-    p->has_exited = info.si_code == CLD_EXITED && info.si_status < 126;
-    if (run_ok(r) && (info.si_code != CLD_EXITED || info.si_status)) {
+    p->has_exited = status >= 0 && status < 126;
+    if (run_ok(r) && status) {
         run_fail(r, ERROR_program_failed, "%s %s %d:", p->name,
-                 info.si_code == CLD_EXITED ? "failed with exit status" : "was ended by signal",
-                 info.si_status);
+                 status > 0 ? "failed with exit status" : "was ended by signal", abs(status));
         program_explain(r, p);
     }
     return true;
@@ -273,21 +250,11 @@ bool program_has_exited(const struct program *p)
     return p && p->has_exited;
 }
 
-static void kill_and_reap(pid_t pid)
-{
-    if (pid > 0) {
-        (void)kill(pid, SIGKILL);
-        (void)kill(-pid, SIGKILL);
-        while (waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
-        }
-    }
-}
-
 void program_free(struct program **p)
 {
     if (*p) {
-        kill_and_reap((*p)->pid);
-        kill_and_reap((*p)->watchdog);
+        process_kill(&(*p)->pid);
+        process_kill(&(*p)->watchdog);
         close((*p)->lifeline);
         close((*p)->log);
         mem_free(*p);

@@ -4,19 +4,18 @@
  * pipe from this one is closed. If both are killed, the next run finds the directory unlocked. */
 #include "tools/backup/create/scratch.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/wait.h>
 
 enum { DEPTH_MAX = 64, TRIES = 20, PAUSE_US = 100000 };
 
@@ -200,33 +199,27 @@ static void scratch_sweep(const char *parent, struct owner owner, struct owner k
     }
 }
 
-[[noreturn]] static void scratch_remove_when_unused(const struct scratch *s, struct owner keeper,
-                                                    int pipe_end)
+struct removal {
+    const struct scratch *s;
+    struct owner keeper;
+};
+
+static int scratch_remove_unused(void *arg)
 {
-    sigset_t all;
-    char byte;
-    sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, nullptr);
-    (void)setsid();
-    (void)dup2(pipe_end, STDIN_FILENO);
-    closefrom(STDOUT_FILENO);
-    while (read(STDIN_FILENO, &byte, 1) > 0) {
-    }
+    const struct removal *job = arg;
     /* A program that is being killed may still create files for a moment. */
-    for (int i = 0; i < TRIES && !scratch_delete(s->path, s->owner, keeper); i++) {
+    for (int i = 0; i < TRIES && !scratch_delete(job->s->path, job->s->owner, job->keeper); i++) {
         usleep(PAUSE_US);
     }
-    _exit(EXIT_SUCCESS);
+    return EXIT_SUCCESS;
 }
 
 void scratch_remove(struct scratch *s)
 {
     if (s->remover) {
         close(s->in_use);
-        while (waitpid(s->remover, nullptr, 0) < 0 && errno == EINTR) {
-        }
+        process_wait(&s->remover, PROCESS_FOREVER, nullptr);
         close(s->lock);
-        s->remover = 0;
     }
 }
 
@@ -278,7 +271,6 @@ bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct o
     char real[PATH_MAX];
     struct owner keeper;
     struct errmsg em;
-    int ends[2];
     parent = parent ? parent : scratch_default_parent();
     s->owner = owner;
     if (!run_ok(r)) {
@@ -299,16 +291,9 @@ bool scratch_make(struct run *r, struct scratch *s, const char *parent, struct o
         return run_fail(r, ERROR_file_error, "cannot create a directory for user %u in %s: %s%s",
                         (unsigned)owner.uid, parent, strerror(errno), advice);
     }
-    if (pipe2(ends, O_CLOEXEC) || (s->remover = fork()) < 0) {
-        s->remover = 0;
-        return run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
-    }
-    if (!s->remover) {
-        scratch_remove_when_unused(s, keeper, ends[0]);
-    }
-    close(ends[0]);
-    s->in_use = ends[1];
-    return true;
+    return !process_start_watchdog(scratch_remove_unused, &(struct removal){s, keeper}, false,
+                                   &s->remover, &s->in_use, &em) ||
+           run_fail(r, ERROR_system_error, "%s", em.text);
 }
 
 char *scratch_inner_path(const struct scratch *s, const char *name)

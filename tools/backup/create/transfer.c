@@ -5,21 +5,19 @@
  * memory does not grow with the backup. The first error terminates the process. */
 #include "tools/backup/create/transfer.h"
 
+#include "node/os/process.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/downloader.h"
-#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 
-enum { THREADS_MIN = 4, THREADS_MAX = 8, PIPE_BYTES = 1 << 20, POLL_US = 5000 };
+enum { THREADS_MIN = 4, THREADS_MAX = 8, PIPE_BYTES = 1 << 20 };
 
 /* In memory that both processes share. */
 struct transfer_report {
@@ -176,41 +174,41 @@ static void *transfer_download_parts(void *arg)
     return nullptr;
 }
 
-/* Opens the archive, and drops the privileges. A downloader cannot write to a directory. */
+/* A downloader cannot write to a directory. */
+static bool transfer_uses_downloader(const struct transfer_job *job)
+{
+    return job->size || strncmp(job->access->url, "file:", 5) != 0;
+}
+
+/* Opens the archive, and drops the privileges. */
 static int transfer_open(const struct transfer_job *job, struct archive_access *access,
-                         pid_t parent, struct archive **archive, struct errmsg *em)
+                         struct archive **archive, struct errmsg *em)
 {
     struct owner writer;
-    if (job->size || strncmp(access->url, "file:", 5) != 0) {
-        return downloader_become(access, job->cluster, nullptr, parent, archive, em);
+    if (transfer_uses_downloader(job)) {
+        return downloader_become(access, job->cluster, nullptr, archive, em);
     }
     int rv = archive_open(access, job->cluster, archive, em);
     rv = rv ? rv : backup_find_writer(*archive, &writer, em);
-    rv = rv ? rv : owner_become(writer, em);
-    end_with_parent(parent, SIGKILL); /* a change of user has cleared it */
-    return rv;
+    return rv ? rv : owner_become(writer, em);
 }
 
-[[noreturn]] static void transfer_work(struct transfer_job *job, pid_t parent)
+static int transfer_work(void *arg)
 {
+    struct transfer_job *job = arg;
     struct transfer_thread threads[THREADS_MAX];
     struct archive_access access = *job->access;
     struct archive *archive;
     struct errmsg em;
-    sigset_t all;
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     job->n_threads = cores < THREADS_MIN   ? THREADS_MIN
                      : cores > THREADS_MAX ? THREADS_MAX
                                            : (unsigned)cores;
-    sigfillset(&all);
-    sigprocmask(SIG_BLOCK, &all, nullptr); /* the parent decides what a signal means */
-    end_with_parent(parent, SIGKILL);
-    job->fd = job->fd < 0 ? -1 : dup2(job->fd, STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1); /* they would keep a pipe open, or a session with its locks */
+    job->fd = job->fd < 0 ? -1 : STDIN_FILENO;
     (void)fcntl(job->fd, F_SETPIPE_SZ, PIPE_BYTES);
     pthread_mutex_init(&job->mutex, nullptr);
     pthread_cond_init(&job->turn_changed, nullptr);
-    if (transfer_open(job, &access, parent, &archive, &em)) {
+    if (transfer_open(job, &access, &archive, &em)) {
         transfer_die(job, &em, false);
     }
     for (unsigned i = 0; i < job->n_threads; i++) {
@@ -230,24 +228,31 @@ static int transfer_open(const struct transfer_job *job, struct archive_access *
     for (unsigned i = 0; i < job->n_threads; i++) {
         pthread_join(threads[i].thread, nullptr);
     }
-    _exit(0);
+    return 0;
 }
 
 /* ---- the parent ---- */
 
 static struct transfer *transfer_start(struct run *r, struct transfer_job job)
 {
-    pid_t parent = getpid();
+    struct errmsg em;
     job.report = mmap(nullptr, sizeof *job.report, PROT_READ | PROT_WRITE,
                       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(job.report != MAP_FAILED);
-    struct transfer *t = MEM_NEW(struct transfer, .pid = run_ok(r) ? fork() : -1,
-                                 .report = job.report);
-    if (!t->pid) {
-        transfer_work(&job, parent);
+    struct transfer *t = MEM_NEW(struct transfer, .report = job.report);
+    struct process_options options = {
+        .function = transfer_work,
+        .arg = &job,
+        PROCESS_FDS(job.fd, STDOUT_FILENO, STDERR_FILENO),
+        .closes_other_fds = true, /* they would keep a pipe open, or a session with its locks */
+        DOWNLOADER_OPTIONS};
+    if (run_ok(r) && !transfer_uses_downloader(&job)) {
+        options.group = PROCESS_SAME_GROUP;
     }
-    if (t->pid < 0) {
-        run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
+    if (run_ok(r) && process_start(&options, &t->pid, &em)) {
+        run_fail(r, ERROR_system_error, "%s", em.text);
+    }
+    if (!t->pid) {
         transfer_free(&t);
     }
     if (job.fd >= 0) {
@@ -277,17 +282,10 @@ void transfer_limit(struct transfer *t, uint64_t rate)
 
 bool transfer_poll(struct run *r, struct transfer *t, int ms)
 {
-    int status = -1;
-    if (!t->pid) {
-        return true;
+    int status = 0;
+    if (!process_wait(&t->pid, ms, &status)) {
+        return false;
     }
-    for (double end = clock_seconds() + ms / 1e3; !waitpid(t->pid, &status, WNOHANG);
-         usleep(POLL_US)) {
-        if (clock_seconds() >= end) {
-            return false;
-        }
-    }
-    t->pid = 0;
     if (status) {
         run_fail(r, ERROR_archive_error, "%s",
                  t->report->error.text[0] ? t->report->error.text
@@ -316,11 +314,7 @@ void transfer_free(struct transfer **t)
     if (!*t) {
         return;
     }
-    if ((*t)->pid > 0) {
-        kill((*t)->pid, SIGKILL);
-        while (waitpid((*t)->pid, nullptr, 0) < 0 && errno == EINTR) {
-        }
-    }
+    process_kill(&(*t)->pid);
     munmap((*t)->report, sizeof *(*t)->report);
     mem_free(*t);
     *t = nullptr;

@@ -12,24 +12,22 @@
  * session, so that Ctrl-C reaches only the command. */
 #include "tools/backup/restore/restore_impl.h"
 
-#include "node/os/no_network.h"
+#include "node/os/confine.h"
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "tools/backup/archive/pull.h"
 #include "tools/backup/archive/downloader.h"
 #include "tools/common/client/holdfastd.h"
 #include "tools/common/client/input.h"
-#include "tools/common/client/parent.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 
 /* The node's user may have no access to the directories above its own. */
 #define OWN_DIR "/proc/self/cwd/."
@@ -116,59 +114,70 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 
 /* ---- the process ---- */
 
-/* Runs in the child. The node's errors go to our standard error. */
-[[noreturn]] static void become_node(const struct temporary_node *t, pid_t parent)
+/* The node's user may be unable to reach the program, so the child gets it as this descriptor. */
+constexpr int PROGRAM_FD = 3;
+
+static int confine_node(void *, struct errmsg *em)
+{
+    LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", PROGRAM_FD);
+    unsetenv("NOTIFY_SOCKET");
+    return confine(&(struct confinement){.writable = {"."}, .readable = {path}}, em);
+}
+
+/* The node's errors go to our standard error. */
+static bool start_node_process(struct run *r, struct temporary_node *t)
 {
     struct errmsg em;
-    sigset_t none;
-    sigemptyset(&none);
-    (void)setsid();
-    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
-    (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
-    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
-    int rv = fchdir(t->dir.lock) ? err_errno(&em, errno, "cannot enter %s", t->dir.path) : 0;
-    rv = rv ? rv : no_network_enter(&em); /* the private server is there, if that network exists */
-    closefrom(STDERR_FILENO + 1);
-    unsetenv("NOTIFY_SOCKET");
-    int program = holdfastd_open("restore");
-    if (program < 0) {
-        _exit(EXIT_FAILURE);
+    LOCAL_STR(path) = holdfastd_find("holdfastd", &em);
+    if (!path) {
+        return run_fail(r, ERROR_program_missing, "%s", em.text);
     }
-    LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", program);
-    rv = rv ? rv : owner_become(t->dir.owner, &em);
-    rv = rv ? rv : confine(&(struct confinement){.writable = {"."}, .readable = {path}}, &em);
-    end_with_parent(parent, SIGKILL);
-    if (!rv) {
-        char config[] = OWN_DIR "/holdfast.conf";
-        fexecve(program, (char *[]){"holdfastd", "--seed", "--config", config, nullptr}, environ);
-        err_errno(&em, errno, "cannot run holdfastd as user %u", (unsigned)geteuid());
+    const char *argv[] = {"holdfastd", "--seed", "--config", OWN_DIR "/holdfast.conf", nullptr};
+    LOCAL_STR(dir) = scratch_inner_path(&t->dir, ".");
+    int program = open(path, O_PATH | O_CLOEXEC);
+    struct process_options options = {
+        argv,
+        .program_fd = PROGRAM_FD,
+        PROCESS_FDS(PROCESS_DEV_NULL, STDERR_FILENO, STDERR_FILENO, program),
+        .closes_other_fds = true,
+        .mask = &(sigset_t){},
+        .death_signal = SIGKILL,
+        .group = PROCESS_OWN_SESSION,
+        .has_no_network = true, /* the private server is there, if that network exists */
+        .owner = t->dir.owner,
+        .dir = dir,
+        .prepare = confine_node};
+    int rv = program < 0 ? err_errno(&em, errno, "cannot open %s", path)
+                         : process_start(&options, &t->pid, &em);
+    close(program);
+    return !rv || run_fail(r, ERROR_system_error, "cannot start a temporary node as user %u: %s",
+                           (unsigned)t->dir.owner.uid, em.text);
+}
+
+struct cache_filler {
+    struct archive_access access;
+    const char *cluster, *dir;
+};
+
+static int fill_cache(void *arg)
+{
+    struct cache_filler *f = arg;
+    struct archive *archive;
+    struct errmsg em;
+    if (!downloader_become(&f->access, f->cluster, f->dir, &archive, &em)) {
+        (void)archive_pull(&f->access, f->cluster, archive, ".", CACHE_BYTES, &em);
     }
     report_warn("%s", em.text);
-    _exit(EXIT_FAILURE);
+    return EXIT_FAILURE;
 }
 
 /* Runs in a child, and starts the downloader again whenever it ends, as an ordinary node would. */
-[[noreturn]] static void supervise_downloader(const struct temporary_node *t,
-                                              struct archive_access access, const char *cluster,
-                                              pid_t parent)
+[[noreturn]] static int supervise_downloader(void *filler)
 {
-    pid_t supervisor = getpid();
-    end_with_parent(parent, SIGKILL);
-    (void)dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
-    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
-    closefrom(STDERR_FILENO + 1);
-    for (;; sleep(1)) {
-        pid_t pid = fork();
-        if (!pid) {
-            struct archive *archive;
-            struct errmsg em;
-            if (!downloader_become(&access, cluster, t->dir.path, supervisor, &archive, &em)) {
-                (void)archive_pull(&access, cluster, archive, ".", CACHE_BYTES, &em);
-            }
+    struct process_options options = {.function = fill_cache, .arg = filler, DOWNLOADER_OPTIONS};
+    for (struct errmsg em;; sleep(1)) {
+        if (process_run(&options, &em) == E_AGAIN) {
             report_warn("%s", em.text);
-            _exit(EXIT_FAILURE);
-        }
-        while (pid > 0 && waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
 }
@@ -176,38 +185,32 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 bool temporary_node_fill_cache(struct run *r, struct temporary_node *t,
                                const struct archive_access *access, const char *cluster)
 {
-    pid_t parent = getpid(), pid = fork();
-    if (!pid) {
-        supervise_downloader(t, *access, cluster, parent);
-    }
-    t->cache_filler = pid < 0 ? 0 : pid;
-    return pid > 0 ||
-           run_fail(r, ERROR_system_error, "cannot start a process: %s", strerror(errno));
+    struct errmsg em;
+    struct process_options options = {.function = supervise_downloader,
+                                      .arg = &(struct cache_filler){*access, cluster, t->dir.path},
+                                      PROCESS_FDS(PROCESS_DEV_NULL, STDERR_FILENO, STDERR_FILENO),
+                                      .closes_other_fds = true,
+                                      .death_signal = SIGKILL};
+    return !process_start(&options, &t->cache_filler, &em) ||
+           run_fail(r, ERROR_system_error, "%s", em.text);
 }
 
 static bool start_node(struct run *r, struct temporary_node *t, const struct server *s,
                        int reservations[2])
 {
     LOCAL_STR(socket_path) = mem_printf("%s/sock", t->dir.path);
-    pid_t parent = getpid();
     struct errmsg em;
     *r->node = (struct node){.naddrs = 1, .timeout = r->node->timeout};
     if (env_addr_parse(socket_path, 0, r->node->addrs, &em)) {
         return run_fail(r, ERROR_system_error, "%s", em.text);
     }
-    if (!write_config(r, t, s, reservations) || (t->pid = fork()) < 0) {
-        t->pid = 0;
-        return run_fail(r, ERROR_system_error, "cannot start a temporary node: %s",
-                        strerror(errno));
-    }
-    if (!t->pid) {
-        become_node(t, parent);
+    if (!write_config(r, t, s, reservations) || !start_node_process(r, t)) {
+        return false;
     }
     r->options.via = t->via;
     for (double end = clock_seconds() + START_S;
          run_check_interrupt(r) && !run_try(r, "SHOW SOURCE CHANGES");) {
-        if (waitpid(t->pid, nullptr, WNOHANG)) {
-            t->pid = 0;
+        if (process_wait(&t->pid, 0, nullptr)) {
             run_fail(r, ERROR_node_exited, "the temporary node exited");
         } else if (clock_seconds() > end) {
             run_fail(r, ERROR_node_exited, "the temporary node does not answer: %s",
@@ -229,15 +232,11 @@ bool temporary_node_start(struct run *r, struct temporary_node *t, const struct 
 
 void temporary_node_end(struct run *r, struct temporary_node *t)
 {
-    if (t->cache_filler) {
-        (void)kill(t->cache_filler, SIGKILL);
-        (void)waitpid(t->cache_filler, nullptr, 0);
-    }
+    process_kill(&t->cache_filler);
     if (t->pid) {
         node_close(r->node);
         r->options.via = nullptr;
-        (void)kill(t->pid, SIGKILL);
-        (void)waitpid(t->pid, nullptr, 0);
+        process_kill(&t->pid);
     }
     scratch_remove(&t->dir);
 }

@@ -1,21 +1,20 @@
 /* holdfastd.c: runs another program of Holdfast, from the same installation as this one. */
 #include "tools/common/client/holdfastd.h"
 
+#include "node/os/process.h"
 #include "protocol/base/mem.h"
 #include "tools/common/client/report.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define MSG_CANNOT_RUN "%s: cannot run %s: %s; install it on this machine"
+#define MSG_CANNOT_RUN "cannot run %s: %s; install it on this machine"
 
-/* Looks in the installation of this program first, and then in PATH. Returns NULL, with errno. */
-static char *find_installed(const char *name)
+char *holdfastd_find(const char *name, struct errmsg *em)
 {
     char own[PATH_MAX] = "";
     const char *given = getenv("PATH");
@@ -35,25 +34,17 @@ static char *find_installed(const char *name)
             return mem_str(path);
         }
     }
+    (void)err_set(em, E_NOTFOUND, MSG_CANNOT_RUN, name, strerror(errno));
     return nullptr;
 }
 
-int holdfastd_exec(const char *command, char *const *args)
+int holdfastd_exec(const char *command, const char *const *args)
 {
-    LOCAL_STR(path) = find_installed(args[0]);
+    struct errmsg em;
+    LOCAL_STR(path) = holdfastd_find(args[0], &em);
     if (path) {
-        execv(path, args);
+        process_replace(path, args);
+        (void)err_set(&em, E_IO, MSG_CANNOT_RUN, args[0], strerror(errno));
     }
-    return report_error(ERROR_program_missing, MSG_CANNOT_RUN, command, args[0], strerror(errno));
-}
-
-int holdfastd_open(const char *command)
-{
-    LOCAL_STR(path) = find_installed("holdfastd");
-    int fd = path ? open(path, O_PATH) : -1; /* a script would need it after the exec */
-    if (fd < 0) {
-        (void)report_error(ERROR_program_missing, MSG_CANNOT_RUN, command, "holdfastd",
-                           strerror(errno));
-    }
-    return fd;
+    return report_error(ERROR_program_missing, "%s: %s", command, em.text);
 }

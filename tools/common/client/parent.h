@@ -6,17 +6,8 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* This process gets the signal when its parent dies. It ends at once if that has happened. */
-static inline void end_with_parent(pid_t parent, int signal)
-{
-    prctl(PR_SET_PDEATHSIG, signal);
-    if (getppid() != parent) {
-        _exit(0);
-    }
-}
-
-/* The same for a node's child, which is not told the pid of its parent. The node reads the child's
- * output, so a broken pipe shows that it has already died. */
+/* This process gets the signal when its node dies. It exits at once if that has happened, which a
+ * broken pipe shows, because the node reads the output of its children. */
 static inline void end_with_node(int signal)
 {
     struct pollfd output = {.fd = STDOUT_FILENO};

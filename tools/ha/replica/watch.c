@@ -11,6 +11,7 @@
  * file again. */
 #include "tools/ha/replica/procedures.h"
 
+#include "node/os/process.h"
 #include "protocol/admin/known_hosts.h"
 #include "protocol/base/mem.h"
 #include "protocol/binlog/applied_lag.h"
@@ -26,7 +27,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 
 enum {
     LOOK_MS = 1000,
@@ -289,29 +289,37 @@ struct watcher {
     char address[SERVER_NAME_SIZE];
 };
 
+struct watcher_task {
+    struct run *r;
+    struct known_server known; /* a copy, because the child reads r->servers again */
+};
+
+static int watcher_run(void *arg)
+{
+    struct watcher_task *task = arg;
+    watch_one_server(task->r, &task->known);
+    node_close(task->r->node);
+    return OUTCOME_OK;
+}
+
 static void watcher_start(struct run *r, const struct known_server *k, struct watcher *slot)
 {
-    pid_t parent = getpid();
+    struct errmsg em;
+    struct process_options options = {
+        .function = watcher_run, .arg = &(struct watcher_task){r, *k}, .death_signal = SIGTERM};
     node_close(r->node); /* two processes cannot share a connection */
-    pid_t pid = fork();
-    if (!pid) {
-        struct known_server known = *k; /* the child reads r->servers again */
-        end_with_parent(parent, SIGTERM);
-        watch_one_server(r, &known);
-        node_close(r->node);
-        _exit(OUTCOME_OK);
-    }
-    *slot = (struct watcher){.pid = pid > 0 ? pid : 0, .server_id = k->server_id};
+    slot->server_id = k->server_id;
     memcpy(slot->address, k->address, sizeof slot->address);
+    if (process_start(&options, &slot->pid, &em)) {
+        report_warn("cannot watch %s: %s", k->address, em.text);
+    }
 }
 
 static void watchers_renew(struct run *r, struct watcher *watchers)
 {
     for (struct watcher *w = watchers; w < watchers + WATCHED_MAX; w++) {
-        if (w->pid && waitpid(w->pid, nullptr, WNOHANG) == w->pid) {
-            w->pid = 0;
-        }
-        if (w->pid && strcmp(known_server_find(r, w->server_id).address, w->address) != 0) {
+        if (!process_wait(&w->pid, 0, nullptr) &&
+            strcmp(known_server_find(r, w->server_id).address, w->address) != 0) {
             (void)kill(w->pid, SIGTERM);
         }
     }
