@@ -11,6 +11,7 @@
 #include "protocol/admin/node_id.h"
 #include "protocol/base/buf.h"
 #include "protocol/base/crc.h"
+#include "protocol/base/mem.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -35,22 +36,28 @@ void parent_directory(const char *path, char *parent, size_t size)
 
 /* Makes a new directory durable. Otherwise a loss of power could remove it, with everything in it
  * that has been acknowledged. */
-static void sync_parent(const char *dir)
+static int sync_parent(const char *dir, struct errmsg *em)
 {
-    char parent[1100];
-    parent_directory(dir, parent, sizeof parent);
+    LOCAL_STR(parent) = mem_printf("%s/..", dir);
     int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rv = fd < 0 || fsync(fd)
+                 ? err_errno(em, errno, "cannot sync the directory that contains %s", dir)
+                 : 0;
     if (fd >= 0) {
-        (void)fsync(fd);
         close(fd);
     }
+    return rv;
 }
 
 int data_dir_lock(const char *dir, bool make, struct errmsg *em)
 {
     char path[1100];
     if (make && !mkdir(dir, 0700)) {
-        sync_parent(dir);
+        int rv = sync_parent(dir, em);
+        if (rv) {
+            (void)rmdir(dir); /* or the next start would find the directory, and not sync it */
+            return rv;
+        }
     } else if (make && errno != EEXIST) {
         return err_errno(em, errno, "cannot create %s", dir);
     }

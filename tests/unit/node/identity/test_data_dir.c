@@ -18,8 +18,36 @@
 #include "tests/unit/unit.h"
 #include "tests/wal_open.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* ---- the directory ---- */
+
+static bool sync_fails;
+static struct stat synced;
+
+/* This replaces the C library's function. */
+int fsync(int fd)
+{
+    errno = EIO;
+    return sync_fails ? -1 : fstat(fd, &synced);
+}
+
+static void a_new_directory_is_used_only_when_its_parent_is_synced(void)
+{
+    LOCAL_STR(dir) = mem_printf("%s/new/", unit_tmpdir());
+    struct errmsg em = {};
+    struct stat parent;
+    sync_fails = true;
+    UNIT_INT(data_dir_lock(dir, true, &em), E_IO);
+    UNIT_TRUE(strstr(em.text, "cannot sync") != nullptr);
+    sync_fails = false;
+    UNIT_INT(close(data_dir_lock(dir, true, &em)), 0);
+    UNIT_TRUE(!stat(unit_tmpdir(), &parent) && synced.st_ino == parent.st_ino);
+}
 
 /* ---- the file `node` ---- */
 
@@ -141,5 +169,6 @@ static void each_kind_of_file_is_printed(void)
     mem_free(inspected);
 }
 
-UNIT_MAIN("data_dir", UNIT_TEST(it_is_made_once), UNIT_TEST(no_flipped_bit_makes_it_another_node),
+UNIT_MAIN("data_dir", UNIT_TEST(a_new_directory_is_used_only_when_its_parent_is_synced),
+          UNIT_TEST(it_is_made_once), UNIT_TEST(no_flipped_bit_makes_it_another_node),
           UNIT_TEST(each_kind_of_file_is_printed))
