@@ -210,7 +210,8 @@ void rebuild_serve_request(struct run *r, const struct local_server *s, const ch
     }
     replacement_restore(r, s, host_dir);
     AS_OWNER(s->user);
-    (void)dprintf(record, "%s", run_ok(r) ? RESTORED : r->failure.text);
-    (void)fsync(record);
+    if (dprintf(record, "%s", run_ok(r) ? RESTORED : r->failure.text) < 0 || fsync(record)) {
+        report_warn("cannot record the result of the rebuild: %s", strerror(errno));
+    }
     close(record);
 }

@@ -169,7 +169,10 @@ bool recovery_prepare(struct run *r, const struct local_server *s)
     for (size_t i = 0; i < old.gl_pathc; i++) {
         files_set_aside(r, old.gl_pathv[i]);
     }
-    (void)file_sync_directory_of(mark.binlog);
+    if (run_ok(r) && !file_sync_directory_of(mark.binlog)) {
+        return run_fail(r, ERROR_file_error, "cannot sync the directory of %s: %s", mark.binlog,
+                        strerror(errno));
+    }
     run_say(
         r,
         "The server is recovered from the cluster's log. Its binlog files were renamed to " ASIDE_PREFIX

@@ -4,6 +4,7 @@
 #include "node/os/process.h"
 #include "protocol/base/mem.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <string.h>
@@ -30,10 +31,14 @@ static void schema_sync_directory(const char *dir, time_t since)
     (void)glob(pattern, GLOB_BRACE | GLOB_NOSORT, nullptr, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         const char *path = files.gl_pathv[i];
-        int fd = schema_has_changed(path, since) ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-                                                 : -1;
+        if (!schema_has_changed(path, since)) {
+            continue;
+        }
+        int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        if (fd < 0 ? errno != ENOENT : fsync(fd)) {
+            report_warn("cannot sync %s: %s", path, strerror(errno));
+        }
         if (fd >= 0) {
-            (void)fsync(fd);
             close(fd);
         }
     }
