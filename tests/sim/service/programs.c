@@ -167,6 +167,9 @@ WRAP(bool, child_start, struct child *child, const char *const *argv, char **env
     CHECK(++last_pid < CHILDREN_MAX);
     jobs[last_pid] = job;
     child->pid = last_pid;
+    for (int i = 0; i < CHILD_STREAMS; i++) {
+        child->streams[i].fd = -1;
+    }
     child->since = env_now(child->loop);
     return true;
 }
@@ -190,6 +193,13 @@ WRAP(bool, child_has_ended, struct child *child, bool *ok)
     *ok = job->has_succeeded;
     memcpy(child->result, job->result, sizeof child->result);
     return true;
+}
+
+/* The linker does not redirect calls within child.c, so child_supervise asks the real
+ * child_has_ended. It must not look for a made-up pid. */
+WRAP(bool, process_wait, pid_t *, int, int *)
+{
+    return false;
 }
 
 WRAP(void, child_signal, const struct child *child, int signal)
