@@ -8,15 +8,15 @@
 
 enum { VALUE_MAX = 1 << 20 }; /* bytes */
 
-#define EMBED(name, path) \
-    __asm__(".section .rodata\n" \
-            ".global " #name "\n" #name ": .incbin \"" SOURCE_DIR "/" path "\"\n" \
-            ".byte 0\n" \
-            ".previous\n")
-
-EMBED(HAPROXY_TEMPLATE, "tools/setup/haproxy.cfg.in");
-EMBED(PROMETHEUS_TEMPLATE, "tools/setup/prometheus.yml.in");
-EMBED(PROMETHEUS_RULES, "packaging/monitoring/holdfast.rules.yml");
+const char HAPROXY_TEMPLATE[] = {
+#embed "haproxy.cfg.in" suffix(, 0)
+};
+const char PROMETHEUS_TEMPLATE[] = {
+#embed "prometheus.yml.in" suffix(, 0)
+};
+const char PROMETHEUS_RULES[] = {
+#embed "../../packaging/monitoring/holdfast.rules.yml" suffix(, 0)
+};
 
 void template_add(struct template_values *values, const char *name, const char *fmt, ...)
 {

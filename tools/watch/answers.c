@@ -180,17 +180,15 @@ static int answer_events(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
-/* Makes the file NAME.html a part of the program, as the string NAME_html. */
-#define EMBED_HTML(name) \
-    __asm__(".section .rodata\n" \
-            ".global " #name "_html\n" #name "_html: .incbin \"" PAGES_DIR "/" #name ".html\"\n" \
-            ".byte 0\n" \
-            ".previous\n"); \
-    extern const char name##_html[]
-
-EMBED_HTML(head);
-EMBED_HTML(page);
-EMBED_HTML(overview);
+static const char head_html[] = {
+#embed "head.html" suffix(, 0)
+};
+static const char page_html[] = {
+#embed "page.html" suffix(, 0)
+};
+static const char overview_html[] = {
+#embed "overview.html" suffix(, 0)
+};
 
 static int answer_page(struct watch *watch, struct buf *text)
 {
