@@ -31,7 +31,7 @@ enum cluster_role {
 };
 
 /* Why a member needs a binlog file. */
-enum cluster_need_cause {
+enum cluster_need_cause : uint8_t {
     NEED_REPLICA, /* a replica reads the file, or was reading it when it disconnected */
     NEED_MARGIN,  /* a replica reads a later file, but less than replica_margin after this one */
     NEED_JUST_STARTED /* the member does not know yet which replicas will come back */
@@ -59,7 +59,7 @@ struct cluster_need {
 /* Can a member reach the source? UNKNOWN: there is no result yet, or the member does not try, for
  * example because no source is followed. NO: it cannot log in. SILENT: it has not even had an error
  * from the source for failover_after seconds; only with failover=auto. */
-enum cluster_reach {
+enum cluster_reach : uint8_t {
     CLUSTER_REACH_UNKNOWN,
     CLUSTER_REACH_YES,
     CLUSTER_REACH_NO,
@@ -84,7 +84,7 @@ struct cluster_speed {
     /* When the report was made, the source had last answered `silent_ms` before. It had then been
      * answering for `heard_ms` without a break. */
     uint64_t silent_ms, heard_ms;
-    uint8_t saturation; /* enum saturation */
+    enum saturation saturation;
 };
 
 /* What a member's watchdog knows (node/failover/watchdog.c). */
@@ -92,7 +92,7 @@ struct cluster_watch {
     bool is_known;       /* false: the member has not reported it */
     uint64_t stalled_ms; /* for how long no commit has been acknowledged, without a good reason */
     uint64_t down_ms;    /* the same, whatever the reason */
-    uint8_t stall;       /* that reason: enum stall */
+    uint8_t stall;       /* that reason: see REPORTED in watchdog.c */
     uint64_t spent;      /* the watchdog's last source change, if no commit has followed; or 0 */
     uint64_t aside_ms;   /* since it gave up the lead because commits waited; 0: not recently */
     uint64_t reached;    /* a bit for each fit candidate that it has just reached */
@@ -138,13 +138,13 @@ struct cluster_member_info {
     enum cluster_reach reach;
     struct cluster_speed speed;
     struct cluster_watch watch;
-    uint8_t drain;      /* enum drain_state */
+    enum drain_state drain;
     uint64_t unused;    /* keeps its place in the report, where version 0.5 expects a number */
     uint32_t released;  /* see `released` in struct cluster_handler */
     uint64_t files_sum; /* state_files_sum after the entry `applied`; 0: the member does not say */
     /* The member reaches a majority of the voters even without this node. */
     bool does_without_us;
-    uint8_t log_health;           /* enum log_health */
+    enum log_health log_health;
     char loss[CLUSTER_LOSS_SIZE]; /* why the member asks for the alarm commits_lost; "": it does not
                                    */
     /* Only on the leader, of itself: for how long no other voter has said that, although the leader

@@ -668,7 +668,7 @@ struct filelist *filelist_add(const struct filelist *old, uint64_t size, uint32_
     const struct part *last = old->n ? old->parts[old->n_parts - 1] : nullptr;
     bool counts = true;
     if (before) {
-        buf_u8(&set, (uint8_t)gtid_set_flavour(before));
+        buf_u8(&set, gtid_set_flavour(before));
         gtid_set_encode(before, &set);
     }
     bool change = last && put_change(old, &a, &counts, &record);

@@ -132,7 +132,7 @@ struct buf *index_builder_out(struct index_builder *b);
 
 /* ---- reading one ---- */
 
-enum index_kind { INDEX_END, INDEX_ENTRY = 1, INDEX_GROUP_SUM, INDEX_HASH, INDEX_SEAL };
+enum index_kind : uint8_t { INDEX_END, INDEX_ENTRY = 1, INDEX_GROUP_SUM, INDEX_HASH, INDEX_SEAL };
 
 struct index_walk {
     struct cur c;

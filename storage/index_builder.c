@@ -71,7 +71,7 @@ static size_t begin_record(struct index_builder *b, enum index_kind kind)
     size_t at = b->out.len;
     buf_u32(&b->out, 0);
     buf_u32(&b->out, 0);
-    buf_u8(&b->out, (uint8_t)kind);
+    buf_u8(&b->out, kind);
     return at;
 }
 
@@ -99,7 +99,7 @@ static void index_put_set(struct index_builder *b, const struct gtid_set *set)
     if (b->vague || !set || gtid_set_is_empty(set)) {
         buf_u8(&b->out, FLAVOUR_NONE);
     } else {
-        buf_u8(&b->out, (uint8_t)gtid_set_flavour(set));
+        buf_u8(&b->out, gtid_set_flavour(set));
         gtid_set_encode(set, &b->out);
     }
 }

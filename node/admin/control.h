@@ -97,7 +97,7 @@ void control_close_requests(struct control *control);
 
 /* The first byte of a question to another node says what is asked: to run a statement (forward.h),
  * to judge a replica (node/replicas/errant.h), or to store notes (audit_trail.h). */
-enum control_question { CONTROL_STATEMENT = 1, CONTROL_JUDGE, CONTROL_AUDIT };
+enum control_question : uint8_t { CONTROL_STATEMENT = 1, CONTROL_JUDGE, CONTROL_AUDIT };
 
 /* ---- control_change.c: replies, and changes of the replicated state ---- */
 

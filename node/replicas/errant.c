@@ -343,7 +343,7 @@ static void put_gtid_set(struct buf *b, const struct gtid_set *set)
 {
     LOCAL_BUF(text, JUDGED_GTIDS_MAX);
     gtid_set_print(set, &text);
-    buf_u8(b, (uint8_t)gtid_set_flavour(set));
+    buf_u8(b, gtid_set_flavour(set));
     buf_lenenc_str(b, buf_cstr(&text));
     b->err = b->err ? b->err : text.err;
 }

@@ -76,7 +76,7 @@ static void put_gtids(struct table *t, const struct gtid_set *set)
 {
     LOCAL_BUF(bytes, SET_MAX);
     if (set) {
-        buf_u8(&bytes, (uint8_t)gtid_set_flavour(set));
+        buf_u8(&bytes, gtid_set_flavour(set));
         gtid_set_encode(set, &bytes);
     }
     table_bytes(t, set ? bytes.data : nullptr, bytes.len);

@@ -355,7 +355,7 @@ static void put_table(struct buf *b, const struct table *t)
 void reply_put(struct buf *b, const struct reply *r, uint64_t index)
 {
     buf_u64(b, index);
-    buf_u8(b, (uint8_t)r->kind);
+    buf_u8(b, r->kind);
     buf_u64(b, r->affected);
     buf_u16(b, r->warnings);
     for (size_t i = 0; i < r->warnings; i++) {

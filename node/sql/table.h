@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 /* The column type that the client is told. The values themselves are always sent as text. */
-enum table_type {
+enum table_type : uint8_t {
     TABLE_TEXT,
     TABLE_NUMBER, /* unsigned 64 bits */
     TABLE_LONG,   /* unsigned 32 bits */
@@ -28,7 +28,7 @@ struct table;
 struct sql_statement;
 struct sql_vars;
 
-enum reply_kind { REPLY_OK, REPLY_ERROR, REPLY_ROWS };
+enum reply_kind : uint8_t { REPLY_OK, REPLY_ERROR, REPLY_ROWS };
 
 /* One row of SHOW WARNINGS after the statement. */
 struct reply_note {

@@ -5,8 +5,10 @@
 
 #include "protocol/admin/limits.h"
 
+#include <stdint.h>
+
 /* The steps in which all members try a place. Each begins when all have done the one before. */
-enum trial_step {
+enum trial_step : uint8_t {
     TRIAL_WRITE = 1, /* write a note */
     TRIAL_READ,      /* read the notes of the others, and find out which files the place lacks */
     TRIAL_DELETE,    /* delete the note; a trial that has failed goes on here */

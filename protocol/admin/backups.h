@@ -30,7 +30,7 @@ static inline bool backup_id_is_valid(const char *id)
 #define BACKUP_USER_PREFIX "backup_"
 
 /* Stored in manifests. The stream is in the format of mbstream, tar and xbstream, respectively. */
-enum backup_method { BACKUP_MARIADB, BACKUP_CLONE, BACKUP_XTRABACKUP, BACKUP_METHODS };
+enum backup_method : uint8_t { BACKUP_MARIADB, BACKUP_CLONE, BACKUP_XTRABACKUP, BACKUP_METHODS };
 
 static inline const char *backup_method_name(enum backup_method method)
 {

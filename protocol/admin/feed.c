@@ -33,7 +33,7 @@ static const struct layout {
 int feed_put(struct wire *w, const struct feed_message *m)
 {
     struct buf *b = wire_begin(w);
-    buf_u8(b, (uint8_t)m->kind);
+    buf_u8(b, m->kind);
     fields_put(b, m, LAYOUTS[m->kind].fields, LAYOUTS[m->kind].n);
     return wire_end(w);
 }

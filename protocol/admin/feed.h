@@ -27,7 +27,7 @@ struct feed_position {
 };
 
 struct feed_order {
-    enum feed_verb {
+    enum feed_verb : uint8_t {
         ORDER_NONE,
         ORDER_ARM,
         ORDER_DISARM,
@@ -40,7 +40,7 @@ struct feed_order {
 };
 
 /* What the guard's own test writes have shown about a volume. Guards send these numbers. */
-enum volume_health {
+enum volume_health : uint8_t {
     VOLUME_UNTESTED,
     VOLUME_HEALTHY,
     VOLUME_OVERLOADED, /* the test is slow, but the volume completes substantial I/O */
@@ -52,7 +52,7 @@ enum volume_health {
     VOLUME_HEALTHS
 };
 
-enum volume_use { VOLUME_BINLOG, VOLUME_REDO, VOLUME_DATA, VOLUME_USES };
+enum volume_use : uint8_t { VOLUME_BINLOG, VOLUME_REDO, VOLUME_DATA, VOLUME_USES };
 
 extern const char *const VOLUME_HEALTH_NAMES[VOLUME_HEALTHS];
 extern const char *const VOLUME_USE_NAMES[VOLUME_USES];
@@ -79,7 +79,7 @@ struct guard_report {
 };
 
 struct feed_message {
-    enum feed_kind { FEED_POSITION = 1, FEED_ORDER, FEED_REPORT } kind;
+    enum feed_kind : uint8_t { FEED_POSITION = 1, FEED_ORDER, FEED_REPORT } kind;
     union {
         struct feed_position position;
         struct feed_order order;

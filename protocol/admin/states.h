@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 /* raft/state/source_change.h describes the record of a source change. */
-enum source_change_kind {
+enum source_change_kind : uint8_t {
     SOURCE_CHANGE_SWITCHOVER, /* a switchover: planned, while the old source is running */
     SOURCE_CHANGE_FAILOVER,   /* a failover: the source was lost, and an operator promotes another
                                 server */
@@ -17,7 +17,7 @@ enum source_change_kind {
     SOURCE_CHANGE_KINDS
 };
 
-enum source_change_step {
+enum source_change_step : uint8_t {
     SOURCE_CHANGE_BEGUN,
     SOURCE_CHANGE_CLOSED,    /* the end of the old source's era is fixed; no source is followed */
     SOURCE_CHANGE_FOLLOWING, /* the cluster follows the new source, which is still read-only */
@@ -84,7 +84,7 @@ enum server_role {
 
 /* Work that a procedure such as `replica add` has begun on a server, and has not finished: the bits
  * of Unfinished_work in SHOW SERVERS. They let the command resume after it was killed. */
-enum unfinished_work {
+enum unfinished_work : uint32_t {
     UNFINISHED_MOVE = 1,       /* its replication ran, and may have been stopped for the move */
     UNFINISHED_COPY = 2,       /* its data is being replaced */
     UNFINISHED_PROOF = 4,      /* the copy is complete, and has not been compared with the source */
@@ -159,7 +159,7 @@ enum file_status {
 };
 
 /* Is a member about to go down? The column Drain of SHOW CLUSTER READINESS. */
-enum drain_state {
+enum drain_state : uint8_t {
     DRAIN_NONE,
     DRAIN_RESTART, /* for a short time, by holdfast restart */
     DRAIN_MACHINE, /* until holdfast undrain */
@@ -168,7 +168,7 @@ enum drain_state {
 
 /* The resource of a member for which commits queue. The column Saturated of SHOW CLUSTER MEMBERS.
  */
-enum saturation {
+enum saturation : uint8_t {
     SATURATED_NOTHING,
     SATURATED_PROCESSOR,
     SATURATED_DISK,

@@ -31,7 +31,7 @@ enum {
     TOKEN_MESSAGE_MAX = 16384 /* bytes of a request or an answer */
 };
 
-enum token_kind { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_FOR_BACKUP, TOKEN_KINDS };
+enum token_kind : uint8_t { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_FOR_BACKUP, TOKEN_KINDS };
 extern const char *const TOKEN_KIND_NAMES[TOKEN_KINDS];
 
 struct token {
@@ -56,8 +56,8 @@ bool account_is_generated(const char *user);
 bool server_lock_is_valid(const char *name);
 
 struct token_request {
-    uint8_t kind; /* enum token_kind; a token of another kind is refused */
-    bool uses;    /* false: only asks for the description of the cluster, which costs no use */
+    enum token_kind kind; /* a token of another kind is refused */
+    bool uses; /* false: only asks for the description of the cluster, which costs no use */
     /* A random number that the holder has stored before it asks. A request with the same claim and
      * address repeats an earlier one, and costs no further use. */
     uint8_t claim[TOKEN_CLAIM_BYTES];
@@ -74,15 +74,15 @@ struct token_user {
 };
 struct token_user token_request_user(const struct token_request *request);
 
-enum token_verdict {
+enum token_verdict : uint8_t {
     TOKEN_REFUSED,
     TOKEN_TRY_AGAIN, /* for example, there is no leader */
     TOKEN_ACCEPTED
 };
 
 struct token_answer {
-    uint8_t verdict; /* enum token_verdict */
-    char why[512];   /* unless it is accepted */
+    enum token_verdict verdict;
+    char why[512]; /* unless it is accepted */
 
     /* the description of the cluster */
     char cluster_id[40];

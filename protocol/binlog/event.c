@@ -84,7 +84,7 @@ int event_header_read(const uint8_t *event, size_t n, struct event_header *h, st
 
 void event_format_init(struct event_format *f, enum flavour flavour, enum event_checksum checksum)
 {
-    *f = (struct event_format){.flavour = flavour, .checksum = (uint8_t)checksum};
+    *f = (struct event_format){.flavour = flavour, .checksum = checksum};
 }
 
 /* The flavour cannot always be seen in the version, which can be any text (--version=...). But

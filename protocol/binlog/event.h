@@ -79,7 +79,7 @@ enum {
     X(DELETE_ROWS_COMPRESSED, 168, "Delete_rows_compressed_v1", ROWS) \
     X(ROWS_FRAGMENT, 172, "Partial_rows", ROWS)
 
-enum event_type {
+enum event_type : uint8_t {
 #define EVENT_ENUM(name, number, text, kind) EVENT_##name = number,
     EVENT_TABLE(EVENT_ENUM)
 #undef EVENT_ENUM
@@ -122,7 +122,7 @@ int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg
 /* Reads the header of a complete event, whose size must be n. */
 int event_header_read(const uint8_t *event, size_t n, struct event_header *h, struct errmsg *em);
 
-enum event_checksum { CHECKSUM_NONE = 0, CHECKSUM_CRC32 = 1 };
+enum event_checksum : uint8_t { CHECKSUM_NONE = 0, CHECKSUM_CRC32 = 1 };
 
 /* The content of the current file's format description. It may be copied freely. */
 struct event_format {
@@ -131,7 +131,7 @@ struct event_format {
     /* the server's start time (seconds since 1970) in its first file after a start; 0 in later
      * files */
     uint32_t created;
-    uint8_t checksum; /* enum event_checksum */
+    enum event_checksum checksum;
     uint8_t post_header_count;
     /* For each event type, the bytes of its post header (the fixed fields after the common header).
      * 0 for types above post_header_count. */
@@ -253,7 +253,7 @@ uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_
 
 /* The content of TRANSACTION_PAYLOAD: the events of a transaction, compressed. */
 enum { PAYLOAD_ZSTD = 0, PAYLOAD_PLAIN = 255 };
-enum payload_field {
+enum payload_field : uint64_t {
     PAYLOAD_FIELD_END,
     PAYLOAD_FIELD_PACKED_SIZE,
     PAYLOAD_FIELD_COMPRESSION,

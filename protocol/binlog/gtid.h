@@ -23,7 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum flavour { FLAVOUR_NONE, FLAVOUR_MYSQL, FLAVOUR_MARIADB };
+enum flavour : uint8_t { FLAVOUR_NONE, FLAVOUR_MYSQL, FLAVOUR_MARIADB };
 
 const char *flavour_name(enum flavour flavour); /* "none", "MySQL", "MariaDB" */
 

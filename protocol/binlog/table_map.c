@@ -16,7 +16,7 @@
 #include <string.h>
 
 /* types of the optional metadata fields at the end of a TABLE_MAP event */
-enum {
+enum table_map_field : uint8_t {
     FIELD_SIGNS = 1,           /* which numbers are unsigned */
     FIELD_USUAL_COLLATION = 2, /* collation of most texts, followed by the exceptions */
     FIELD_COLLATIONS = 3,
@@ -29,8 +29,11 @@ enum {
     FIELD_CHOICES_USUAL_COLLATION = 10, /* FIELD_CHOICES_...: for ENUM and SET columns */
     FIELD_CHOICES_COLLATIONS = 11,
     FIELD_DIMENSIONS = 13, /* dimensions of VECTOR columns */
-    POST_HEADER_SIZE = 8,  /* bytes: the number of the table, and flags */
-    COLUMNS_MAX = 4096     /* max columns of a table, as in MySQL and MariaDB */
+};
+
+enum {
+    POST_HEADER_SIZE = 8, /* bytes: the number of the table, and flags */
+    COLUMNS_MAX = 4096    /* max columns of a table, as in MySQL and MariaDB */
 };
 
 /* Classes of types. TEXT_OF_MARIADB: a type that only MariaDB counts as a text. */

@@ -33,9 +33,11 @@ bool value_json_survives_text(const struct cell *cell);
 int value_shortest(const struct table_map_column *column, const struct cell *cell, struct buf *out,
                    struct errmsg *em);
 
+enum json_operation : uint8_t { JSON_DIFF_REPLACE, JSON_DIFF_INSERT, JSON_DIFF_REMOVE };
+
 /* One change of a CELL_JSON_DIFF. */
 struct json_diff {
-    enum { JSON_DIFF_REPLACE, JSON_DIFF_INSERT, JSON_DIFF_REMOVE } operation;
+    enum json_operation operation;
     struct span path;
     struct cell value; /* of the same column; CELL_ABSENT for JSON_DIFF_REMOVE */
 };

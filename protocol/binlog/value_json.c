@@ -14,7 +14,7 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-enum {
+enum json_type : uint8_t {
     JSON_SMALL_OBJECT,
     JSON_LARGE_OBJECT,
     JSON_SMALL_ARRAY,

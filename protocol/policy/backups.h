@@ -13,7 +13,7 @@
 #include "protocol/admin/limits.h"
 #include "protocol/policy/server_state.h"
 
-enum backup_state {
+enum backup_state : uint8_t {
     BACKUP_FREE, /* the slot is unused */
     BACKUP_RUNNING,
     BACKUP_UPLOADED, /* according to its host; no node has read the manifest yet */
@@ -28,7 +28,7 @@ extern const char *const BACKUP_STATE_NAMES[BACKUP_STATES];
 #define BACKUP_EXTERNAL "external"
 
 /* In ascending order of thoroughness. */
-enum backup_test {
+enum backup_test : uint8_t {
     BACKUP_TEST_OBJECTS,
     BACKUP_TEST_CHECKSUMS,
     BACKUP_TEST_RESTORE,

@@ -17,7 +17,7 @@
 enum { BARRIER_PROOF_S = 15 };
 
 /* Records store these numbers. */
-enum barrier_state {
+enum barrier_state : uint8_t {
     BARRIER_OFF,
     BARRIER_ARMED,     /* the guard has the order to arm it */
     BARRIER_PROVEN,    /* the cluster holds every commit that has returned on this server */

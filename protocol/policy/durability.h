@@ -11,7 +11,7 @@
  *     relaxed     -> durable       after it syncs again, and its file systems have been synced
  *     relaxed     -> unrecovered   its machine has crashed, so its data and GTIDs are not trusted
  *     unrecovered -> durable       it was recovered or rebuilt */
-enum sync_state { SYNC_DURABLE, SYNC_RELAXED, SYNC_UNRECOVERED, SYNC_STATES };
+enum sync_state : uint8_t { SYNC_DURABLE, SYNC_RELAXED, SYNC_UNRECOVERED, SYNC_STATES };
 /* These are the words in SQL. The last one is "lost", because running gates send and expect that.
  */
 extern const char *const SYNC_STATE_NAMES[SYNC_STATES];

@@ -21,7 +21,7 @@
     S(BLOCKED, "blocked", "its gate cannot rewind it, and does not let it start") \
     S(REFUSED, "refused", "it was refused as a replica, or is being rebuilt")
 
-enum server_state {
+enum server_state : uint8_t {
 #define SERVER_STATE_ENUM(constant, name, meaning) STATE_##constant,
     SERVER_STATE_ROWS(SERVER_STATE_ENUM)
 #undef SERVER_STATE_ENUM
@@ -30,7 +30,7 @@ enum server_state {
 /* clang-format on */
 
 /* Do the server's rows match its GTIDs? This is independent of its state. */
-enum server_data {
+enum server_data : uint8_t {
     DATA_TRUSTED,
     DATA_CRASHED, /* it has crashed, and has not been checked since */
     DATA_SUSPECT, /* unknown until all tables are compared: see tools/common/mysqld/missing_rows.h
@@ -47,7 +47,7 @@ enum server_match {
     SERVER_MATCHES
 };
 
-enum server_startup { STARTUP_PLAIN, STARTUP_GATE };
+enum server_startup : uint8_t { STARTUP_PLAIN, STARTUP_GATE };
 
 struct server_status {
     enum server_state state;

@@ -29,11 +29,11 @@ enum pass_kind { LEADER_FULL, LEADER_PARTIAL, OPERATOR_FULL, OPERATOR_PARTIAL, P
  * a record. This version stores only BLAME_UNKNOWN, and ignores other values except while it
  * applies a log entry, because the replicated state has to be the same as on a member of version
  * 0.5. */
-enum blame { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
+enum blame : uint8_t { BLAME_SOURCE, BLAME_UNKNOWN, BLAME_REPLICA };
 
 struct tally {
-    uint16_t count;      /* of mismatches */
-    uint8_t blame;       /* enum blame */
+    uint16_t count; /* of mismatches */
+    enum blame blame;
     bool needs_operator; /* the leader's account cannot see one of them */
     bool is_harmless;    /* all of them are, so they are waived automatically */
 };

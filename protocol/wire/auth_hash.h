@@ -34,7 +34,7 @@ enum {
     X(SHA256, "sha256_password") \
     X(ED25519, "client_ed25519")
 
-enum auth_plugin {
+enum auth_plugin : uint8_t {
     AUTH_OTHER,
 #define AUTH_PLUGIN_ENUM(name, text) AUTH_##name,
     AUTH_PLUGINS(AUTH_PLUGIN_ENUM)

@@ -21,7 +21,7 @@ int command_malformed(struct errmsg *em, const char *what)
 
 int command_put(struct wire *w, enum command command)
 {
-    uint8_t byte = (uint8_t)command;
+    uint8_t byte = command;
     wire_seq_reset(w);
     return wire_put(w, &byte, 1);
 }

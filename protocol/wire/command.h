@@ -13,7 +13,7 @@
 
 struct wire;
 
-enum command {
+enum command : uint8_t {
     COM_QUIT = 0x01,
     COM_INIT_DB = 0x02,
     COM_QUERY = 0x03,

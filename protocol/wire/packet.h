@@ -31,7 +31,7 @@ static inline struct cur packet_body(const struct packet *p)
 enum { PACKET_FRAGMENT = 0xffffff, PACKET_HEADER = 4 };
 
 /* Capability bits. A capability may only be used if both sides have it. */
-enum packet_cap {
+enum packet_cap : uint32_t {
     CAP_LONG_PASSWORD = 1u << 0, /* MariaDB servers do not set it */
     CAP_FOUND_ROWS = 1u << 1,
     CAP_LONG_FLAG = 1u << 2,
@@ -66,7 +66,7 @@ enum packet_cap {
                 CAP_PS_MULTI_RESULTS | CAP_COMPRESS | CAP_ZSTD))
 #define CAPS_CLIENT ((uint32_t)CAPS_BOTH)
 
-enum packet_status {
+enum packet_status : uint16_t {
     STATUS_IN_TRANSACTION = 0x0001,
     STATUS_AUTOCOMMIT = 0x0002,
     STATUS_MORE_RESULTS = 0x0008,
@@ -74,14 +74,14 @@ enum packet_status {
     STATUS_NO_BACKSLASH_ESCAPES = 0x0200
 };
 
-enum packet_charset {
+enum packet_charset : uint8_t {
     CHARSET_UTF8MB4_GENERAL = 45,
     CHARSET_BINARY = 63,
     CHARSET_UTF8MB4_0900 = 255
 };
 
 /* Types of columns, of query attributes, and of the columns in TABLE_MAP events. */
-enum packet_type {
+enum packet_type : uint8_t {
     TYPE_TINY = 1,
     TYPE_SHORT = 2,
     TYPE_LONG = 3,
@@ -114,7 +114,7 @@ enum packet_type {
     TYPE_GEOMETRY = 255,
 };
 
-enum packet_column_flag {
+enum packet_column_flag : uint16_t {
     COLUMN_NOT_NULL = 0x0001,
     COLUMN_UNSIGNED = 0x0020,
     COLUMN_BINARY = 0x0080,
@@ -149,7 +149,7 @@ enum packet_column_flag {
     X(ER_SECURE_TRANSPORT, 3159, "HY000") \
     X(ER_SAME_SLAVE, 4052, "HY000")
 
-enum packet_error {
+enum packet_error : uint16_t {
 #define PACKET_ERROR_ENUM(name, number, state) name = number,
     PACKET_ERRORS(PACKET_ERROR_ENUM)
 #undef PACKET_ERROR_ENUM

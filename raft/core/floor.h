@@ -22,7 +22,7 @@ struct floor {
 };
 
 /* Members report this to each other, so the numbers must not change. */
-enum log_health {
+enum log_health : uint8_t {
     LOG_INTACT,
     LOG_REWRITING, /* a file is damaged, but no entry is lost; the next snapshot replaces the file
                     */

@@ -25,7 +25,7 @@ void message_begin(struct buf *b, enum message_kind kind)
 {
     buf_u32(b, MESSAGE_MAGIC);
     buf_u16(b, MESSAGE_VERSION);
-    buf_u16(b, (uint16_t)kind);
+    buf_u16(b, kind);
     buf_zero(b, MESSAGE_HEAD - AT_LENGTH);
 }
 
@@ -437,7 +437,7 @@ void message_piece_put(struct buf *b, const struct message_piece *p)
     size_t begin = b->len;
     message_begin(b, MESSAGE_PIECE);
     buf_u64(b, p->ticket);
-    buf_u8(b, (uint8_t)p->status);
+    buf_u8(b, p->status);
     buf_bytes(b, p->data, p->n);
     message_end(b, begin);
 }

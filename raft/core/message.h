@@ -55,7 +55,7 @@ enum { INCARNATION_RANDOM_BITS = 48 };
 #define INCARNATION_COUNTER(incarnation) ((incarnation) >> INCARNATION_RANDOM_BITS)
 #define INCARNATION_COUNTER_MAX 0xffff
 
-enum message_kind {
+enum message_kind : uint16_t {
     MESSAGE_HELLO = 1, /* the first message on a connection, from the node that opened it */
     /* The answer to HELLO. From then on, only the node that opened the connection sends messages.
      * The other one only says that it is alive. */
@@ -101,7 +101,7 @@ struct message_hello {
 };
 
 /* Why a hello is refused. The sender is the node that said hello. */
-enum refusal {
+enum refusal : uint8_t {
     REFUSAL_OTHER = 1,
     REFUSAL_CLUSTER, /* the sender belongs to another cluster */
     REFUSAL_LIST,    /* the sender has another initial_cluster */
@@ -169,7 +169,11 @@ struct message_join {
     char cluster[UUID_TEXT_SIZE]; /* name of the cluster; "" while the sender does not know it */
 };
 
-enum join_verdict { JOIN_WAIT = 1 /* ask again later */, JOIN_YES, JOIN_NO /* never ask again */ };
+enum join_verdict : uint8_t {
+    JOIN_WAIT = 1 /* ask again later */,
+    JOIN_YES,
+    JOIN_NO /* never ask again */
+};
 
 /* A member, as nodes name it to each other. */
 struct formation_member {
@@ -235,7 +239,7 @@ struct message_fetch {
 enum { MESSAGE_PIECE_MAX = 256 << 10 };
 /* HERE: the bytes follow. LATER: the member does not have these bytes yet, or could not read them.
  * GONE: it has no such manifest or file, or the file ends before these bytes. */
-enum piece { PIECE_HERE, PIECE_LATER, PIECE_GONE };
+enum piece : uint8_t { PIECE_HERE, PIECE_LATER, PIECE_GONE };
 
 struct message_piece {
     uint64_t ticket;

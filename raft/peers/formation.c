@@ -41,7 +41,7 @@ static const struct field state_fields[] = {F(u64, list), F(text, cluster), F(u1
 static void formation_put_state(struct buf *b, const struct formation *f,
                                 enum formation_phase phase)
 {
-    buf_u8(b, (uint8_t)phase);
+    buf_u8(b, phase);
     fields_put(b, f, FIELDS(state_fields));
     message_members_put(b, f->members, f->n);
 }

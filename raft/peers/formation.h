@@ -42,7 +42,7 @@ enum {
     FORMATION_REASON = 512
 };
 
-enum formation_phase {
+enum formation_phase : uint8_t {
     FORMATION_EMPTY = 1,
     FORMATION_PREPARED,
     FORMATION_FORMED,

@@ -14,9 +14,9 @@
 
 #include "raft/state/entry.h"
 
-enum audit_kind { AUDIT_CHANGE, AUDIT_READ, AUDIT_KINDS };
+enum audit_kind : uint8_t { AUDIT_CHANGE, AUDIT_READ, AUDIT_KINDS };
 
-enum audit_origin {
+enum audit_origin : uint8_t {
     AUDIT_BY_ACCOUNT, /* a client without the role admin */
     AUDIT_BY_ADMIN,
     AUDIT_BY_JOB,   /* a child process of a node */

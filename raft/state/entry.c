@@ -44,7 +44,7 @@ enum { LZ4_RATIO_MAX = 255 }; /* lz4 makes data at most this many times smaller 
 
 /* How a transaction's GTID is stored in the list of an EVENTS entry. FOLLOWING: it is the GTID of
  * the transaction before, with the next number. */
-enum { TXN_ANONYMOUS, TXN_MYSQL, TXN_MARIADB, TXN_FOLLOWING };
+enum txn_encoding : uint8_t { TXN_ANONYMOUS, TXN_MYSQL, TXN_MARIADB, TXN_FOLLOWING };
 
 /* ---- the fields of simple records ---- */
 
@@ -84,7 +84,7 @@ void entry_begin(struct buf *b, enum entry_kind kind)
 {
     CHECK(b->len == 0);
     buf_u8(b, FEATURE_LEVEL);
-    buf_u8(b, (uint8_t)kind);
+    buf_u8(b, kind);
     buf_zero(b, ENTRY_HEAD - 2);
 }
 
@@ -181,7 +181,7 @@ void entry_origin_get(struct cur *c, struct entry_origin *o)
 
 void entry_set_put(struct buf *b, const struct gtid_set *set)
 {
-    buf_u8(b, set ? (uint8_t)gtid_set_flavour(set) : FLAVOUR_NONE);
+    buf_u8(b, set ? gtid_set_flavour(set) : FLAVOUR_NONE);
     if (!set) {
         return;
     }
@@ -301,7 +301,7 @@ int entry_read_events(struct cur *body, struct entry_events *e)
     e->packed = 0;
     fields_get(body, e, FIELDS(events_fields));
     e->how_at = ENTRY_HEAD + all - cur_left(body);
-    uint8_t how = cur_u8(body);
+    enum entry_compression how = cur_u8(body);
     if (how > ENTRY_LZ4) {
         return cur_ok(body) ? E_VERSION : E_MALFORMED;
     }
@@ -350,7 +350,7 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     if (step == 0 || step > UINT64_MAX - last->end) {
         cur_fail(txns);
     }
-    uint8_t how = cur_u8(txns);
+    enum txn_encoding how = cur_u8(txns);
     if (how == TXN_FOLLOWING && cur_ok(txns)) { /* the usual case */
         last->end += step;
         last->gtid.gno++;
@@ -482,7 +482,7 @@ void entry_account_put(struct buf *b, const struct user_account *a)
     }
     if (bits & ACCOUNT_MORE) {
         buf_lenenc_str(b, a->host[0] ? a->host : "%");
-        buf_u8(b, (uint8_t)a->plugin);
+        buf_u8(b, a->plugin);
         buf_u8(b, (uint8_t)((a->locked ? ACCOUNT_LOCKED : 0) | (a->require_tls ? ACCOUNT_TLS : 0) |
                             (a->limit.era ? ACCOUNT_LIMITED : 0) |
                             (a->filter.tables[0] ? ACCOUNT_TABLES : 0) |
@@ -642,7 +642,7 @@ void entry_alarm_get(struct cur *c, struct alarm *a)
 void entry_put_alarm(struct buf *b, const struct entry_alarm *a)
 {
     entry_begin(b, ENTRY_ALARM);
-    buf_u8(b, (uint8_t)a->verb);
+    buf_u8(b, a->verb);
     entry_alarm_put(b, &a->alarm);
     entry_end(b);
 }

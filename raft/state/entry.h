@@ -27,7 +27,7 @@ enum {
     FILE_NAME_SIZE = 256, /* bytes of a file name, with its NUL */
 };
 
-enum entry_kind {
+enum entry_kind : uint8_t {
     /* each leader's first entry; cuts an unfinished transaction from the end of the newest file */
     ENTRY_NOOP = 1,
     ENTRY_FILE,          /* a new binlog file begins */
@@ -74,7 +74,7 @@ struct entry_file {
 };
 
 /* How the bytes of events are stored in an entry. */
-enum { ENTRY_PLAIN, ENTRY_LZ4 };
+enum entry_compression : uint8_t { ENTRY_PLAIN, ENTRY_LZ4 };
 
 /* The events are in the entry itself, or in `unpacked`, a separate block. `txns` is in the entry;
  * read it with entry_txn_next. Whoever reads an entry frees that block with entry_events_free, or
@@ -224,7 +224,7 @@ struct entry_reset {
     X(LOCAL_WRITE, 10, local_write) \
     X(FAILOVER, 11, failover)
 
-enum alarm_kind {
+enum alarm_kind : uint8_t {
 #define ALARM_ENUM(name, number, text) ALARM_##name = number,
     ALARM_KINDS(ALARM_ENUM)
 #undef ALARM_ENUM
@@ -256,7 +256,7 @@ struct alarm {
 
 #define ALARM_NONE_LEFT "none"
 
-enum alarm_verb {
+enum alarm_verb : uint8_t {
     ALARM_BEGIN = 1, /* has no effect if an alarm of this kind is still open */
     ALARM_END,       /* sets until, to and text; an operator has to acknowledge the alarm again */
     ALARM_ACKNOWLEDGE,
@@ -271,9 +271,9 @@ enum { MEMBER_ADDRESS_SIZE = 300 }; /* max bytes of "host:port", with its NUL */
 
 /* The role that the operator wants a member to get. The leader carries out this plan step by step.
  */
-enum member_goal { MEMBER_VOTER = 1, MEMBER_STANDBY, MEMBER_GONE };
+enum member_goal : uint8_t { MEMBER_VOTER = 1, MEMBER_STANDBY, MEMBER_GONE };
 
-enum member_verb {
+enum member_verb : uint8_t {
     MEMBER_PLAN = 1, /* sets a goal for this id, and replaces the plan that it had */
     /* The goal is reached or given up: ends the plan. Has no effect if the member's plan no longer
      * matches `goal` and `counter` of this entry. */

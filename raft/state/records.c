@@ -213,7 +213,7 @@ void records_free(struct records *records)
 
 static void record_put(struct buf *b, const struct record *record)
 {
-    buf_u8(b, (uint8_t)record->kind);
+    buf_u8(b, record->kind);
     fields_put(b, RECORD_BODY(record), formats[record->kind].fields, formats[record->kind].n);
 }
 

@@ -181,14 +181,14 @@ struct record_backup {
     char file[FILE_NAME_SIZE];
 };
 
-enum place_state { PLACE_HELD, PLACE_GIVEN_UP, PLACE_RELEASED };
+enum place_state : uint8_t { PLACE_HELD, PLACE_GIVEN_UP, PLACE_RELEASED };
 
 /* The files that stay for one reader of an account with a hold: see node/retention/holds.h.
  */
 struct record_place {
     uint32_t slot;
-    uint64_t hold;   /* account_hold.id; the slot is free if no account has it */
-    uint8_t state;   /* enum place_state */
+    uint64_t hold; /* account_hold.id; the slot is free if no account has it */
+    enum place_state state;
     bool has_reader; /* false: the place waits for the account's first reader */
     uint32_t server_id;
     /* the oldest file that stays */
@@ -204,8 +204,8 @@ struct record_place {
 struct record_token {
     uint32_t slot;
     char id[TOKEN_ID_SIZE]; /* "": the slot is free */
-    uint8_t kind;           /* enum token_kind */
-    uint64_t expires;       /* microseconds since 1970 */
+    enum token_kind kind;
+    uint64_t expires; /* microseconds since 1970 */
     uint8_t key[TLS_PSK_BYTES];
     struct seal seal; /* of the key */
     uint32_t uses, used;
@@ -262,7 +262,7 @@ struct record_proof {
 /* Whether a server syncs its commits, as its gate has reported. */
 struct record_durability {
     uint32_t server_id;
-    uint8_t state;  /* enum sync_state */
+    enum sync_state state;
     char note[400]; /* why the gate cannot take the next step; "": nothing prevents that */
 };
 
@@ -316,7 +316,7 @@ struct record_old_secrets {
     X(OLD_SECRETS, old_secrets, record_old_secrets, 0)
 
 /* clang-format off */
-enum record_kind {
+enum record_kind : uint8_t {
 #define RECORD_ENUM(kind, member, type, keys) RECORD_##kind,
     RECORD_KINDS(RECORD_ENUM)
 #undef RECORD_ENUM

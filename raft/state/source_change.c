@@ -58,7 +58,7 @@ static void source_change_get(struct cur *c, struct source_change *h)
 void entry_put_source_change(struct buf *b, const struct entry_source_change *e)
 {
     entry_begin(b, ENTRY_SOURCE_CHANGE);
-    buf_u8(b, (uint8_t)e->verb);
+    buf_u8(b, e->verb);
     fields_put(b, &e->with, FIELDS(source_change_fields));
     entry_end(b);
 }

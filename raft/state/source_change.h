@@ -65,7 +65,7 @@ struct source_change {
     uint64_t down_since, down_until;
 };
 
-enum source_change_verb {
+enum source_change_verb : uint8_t {
     SOURCE_CHANGE_BEGIN = 1,
     SOURCE_CHANGE_STEP,
     SOURCE_CHANGE_TAKE, /* another runner takes over */

@@ -22,7 +22,7 @@ enum {
     PAGE_OFFSET_BITS = 40 /* of a position; the other bits have the number of its file */
 };
 
-enum page_mode {
+enum page_mode : uint32_t {
     PAGE_DISARMED,
     PAGE_ARMED,
     PAGE_LIFTED /* disarmed without the cluster's order */

@@ -5,6 +5,8 @@
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
 
+#include <string.h>
+
 static void a_step_recovers_from_its_own_failure(void)
 {
     static struct run r;
@@ -76,8 +78,24 @@ static void a_source_change_keeps_its_order(void)
     UNIT_TRUE(unit_check_fails(allow_writes, &r, "SOURCE_CHANGE_FINAL"));
 }
 
+static void a_number_in_an_answer_is_not_truncated_to_a_byte(void)
+{
+    static const char *const packets[] = {"\1", "\1.\1.\1.\1.\12Trial_step\1.\7......\10",
+                                          "\003255", "\003257"};
+    LOCAL_RESULT(rows);
+    for (size_t i = 0; i < sizeof packets / sizeof *packets; i++) {
+        struct packet p = {.data = (const uint8_t *)packets[i], .len = strlen(packets[i])};
+        UNIT_INT(result_packet(&rows, CAP_DEPRECATE_EOF, &p, nullptr), RESULT_MORE);
+    }
+    struct row_cursor in = {.rows = &rows};
+    UNIT_TRUE(row_byte(&in, ORDER_Trial_step) == 255 && !in.bad);
+    in.row++;
+    UNIT_TRUE(row_byte(&in, ORDER_Trial_step) == 0 && in.bad);
+}
+
 UNIT_MAIN("run", UNIT_TEST(what_was_never_read_is_not_taken_for_empty),
           UNIT_TEST(a_source_change_keeps_its_order),
+          UNIT_TEST(a_number_in_an_answer_is_not_truncated_to_a_byte),
           UNIT_TEST(a_step_recovers_from_its_own_failure),
           UNIT_TEST(a_step_cannot_clear_an_earlier_failure),
           UNIT_TEST(a_cleanup_keeps_the_failure_that_caused_it))

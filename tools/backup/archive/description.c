@@ -19,7 +19,7 @@ void archive_file_free(struct archive_file *file)
 
 void description_put_set(struct buf *out, const struct gtid_set *set)
 {
-    buf_u8(out, set ? (uint8_t)gtid_set_flavour(set) : FLAVOUR_NONE);
+    buf_u8(out, set ? gtid_set_flavour(set) : FLAVOUR_NONE);
     size_t at = out->len;
     buf_u32(out, 0);
     if (set) {
@@ -41,7 +41,7 @@ void description_encode(const struct archive_file *file, struct buf *out)
     buf_u32(out, file->last_time);
     description_put_set(out, file->before);
     description_put_set(out, file->after);
-    buf_u8(out, (uint8_t)file->flavour);
+    buf_u8(out, file->flavour);
     buf_u32(out, file->server_id);
     buf_lenenc_str(out, file->server_uuid);
     buf_lenenc_str(out, file->server_version);

@@ -26,7 +26,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 
-enum { READ_OBJECT, LIST_FOLDER, LIST_DEEP };
+enum download_kind : uint8_t { READ_OBJECT, LIST_FOLDER, LIST_DEEP };
 enum { MESSAGE_MAX = OBJECT_MAX, CA_FILE_MAX = 16 << 20, TICK_MS = 250 };
 
 struct downloader {
@@ -153,7 +153,7 @@ static int downloader_carry_out(struct archive *a, struct cur *request, struct b
                                 struct buf *content, struct errmsg *em)
 {
     size_t n;
-    uint8_t kind = cur_u8(request);
+    enum download_kind kind = cur_u8(request);
     struct object_request q = {
         .key = cur_str_nul(request, &n), .content = content, .record = record};
     if (kind != READ_OBJECT) {

@@ -84,7 +84,7 @@ static void read_description(struct row_cursor *in, struct archive_file *file)
     file->is_closed = row_is_yes(in, ARCHIVE_FILE_Closed);
     file->size = row_number(in, ARCHIVE_FILE_Size);
     file->sum = file->is_closed ? (uint32_t)row_number(in, ARCHIVE_FILE_Sum) : 0;
-    file->flavour = (enum flavour)row_number(in, ARCHIVE_FILE_Flavour);
+    file->flavour = row_byte(in, ARCHIVE_FILE_Flavour);
     file->server_id = (uint32_t)row_number(in, ARCHIVE_FILE_Server_id);
     snprintf(file->server_uuid, sizeof file->server_uuid, "%s",
              row_text(in, ARCHIVE_FILE_Server_uuid));

@@ -62,7 +62,10 @@ int push_report(struct push *p)
                        .rate = row_number(&in, ORDER_Rate),
                        .expire = row_number(&in, ORDER_Expire),
                        .trial = row_number(&in, ORDER_Trial),
-                       .trial_step = (enum trial_step)row_number(&in, ORDER_Trial_step)};
+                       .trial_step = row_byte(&in, ORDER_Trial_step)};
+    if (in.bad) {
+        return E_VERSION;
+    }
     READ_TEXT(&in, ORDER_Expired, o.expired);
     READ_TEXT(&in, ORDER_Url, o.place.url);
     READ_TEXT(&in, ORDER_Cluster, o.place.cluster);

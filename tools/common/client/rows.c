@@ -86,6 +86,16 @@ uint64_t row_number(const struct row_cursor *in, enum answer_column column)
     return strtoull(row_text(in, column), nullptr, 10);
 }
 
+uint8_t row_byte(struct row_cursor *in, enum answer_column column)
+{
+    uint64_t number = row_number(in, column);
+    if (number > UINT8_MAX) {
+        in->bad = column_name(column);
+        return 0;
+    }
+    return (uint8_t)number;
+}
+
 int row_state(struct row_cursor *in, enum answer_column column, const char *const *names, size_t n)
 {
     int state = state_name_find(names, n, row_text(in, column));

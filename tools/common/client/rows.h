@@ -36,6 +36,7 @@ struct row_cursor {
 
 const char *row_text(const struct row_cursor *in, enum answer_column column);
 uint64_t row_number(const struct row_cursor *in, enum answer_column column);
+uint8_t row_byte(struct row_cursor *in, enum answer_column column); /* above 255: sets `bad` */
 bool row_is_yes(const struct row_cursor *in, enum answer_column column);
 /* Returns the index of the value in one of the lists of protocol/admin/states.h, or sets `bad`. */
 int row_state(struct row_cursor *in, enum answer_column column, const char *const *names, size_t n);
