@@ -5,7 +5,7 @@
  *     #undef F
  *
  * The type says how the member is written. u8, u16, u32, u64: an integer with that number of bits,
- * little endian; the member may be an integer of another size, or an enum. flag: a bool, as one
+ * little endian; the member may be a wider integer, or an enum. flag: a bool, as one
  * byte. text: a C string, as a length-encoded string. bytes: all bytes of the member. */
 #ifndef HOLDFAST_FIELDS_H
 #define HOLDFAST_FIELDS_H
@@ -29,8 +29,16 @@ struct field {
     const char *name;
 };
 
+/* The size of a member. A narrower integer would be truncated before its value can be checked. */
+#define FIELD_SIZE(type, size) \
+    ((size) + 0 * sizeof(struct { \
+                  static_assert((type) > FIELD_u64 || (size) >= (type), \
+                                "the member is too narrow"); \
+                  char unused; \
+              }))
 #define FIELD(type, record, member) \
-    {FIELD_##type, offsetof(record, member), sizeof((record *)0)->member, #member}
+    {FIELD_##type, offsetof(record, member), \
+     FIELD_SIZE(FIELD_##type, sizeof((record *)nullptr)->member), #member}
 /* Expands to an array of fields and its length: the last two arguments of the functions below. */
 #define FIELDS(list) list, sizeof list / sizeof *list
 
