@@ -44,9 +44,9 @@ struct part {
     struct part_record {
         size_t offset;  /* in `bytes` */
         uint64_t sizes; /* the sum of the sizes in the part's records up to this one */
-    } *records;
+    } *records __attribute__((counted_by(n)));
     size_t n_bytes;
-    uint8_t bytes[];
+    uint8_t bytes[] __attribute__((counted_by(n_bytes)));
 };
 
 struct filelist {

@@ -54,8 +54,8 @@ struct log_listing {
     bool is_mariadb, only_newest_era;
     /* only for SHOW ALL BINARY LOGS */
     struct gtid_set *executed;
-    struct state_era *eras;
     size_t n_eras;
+    struct state_era *eras __attribute__((counted_by(n_eras)));
 };
 
 static void log_listing_free(struct reply_work *work)

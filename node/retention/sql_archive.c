@@ -90,8 +90,8 @@ struct file_listing {
     size_t from,
         next; /* numbers of the first file to list, and of the one that is being uploaded */
     uint64_t next_offset;
-    struct state_era *eras;
     size_t n_eras;
+    struct state_era *eras __attribute__((counted_by(n_eras)));
     bool has_gtids; /* only the files that are to be uploaded need them */
     /* of the newest file, up to its last transaction */
     uint64_t size;

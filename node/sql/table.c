@@ -40,8 +40,8 @@ struct column_head {
 struct table {
     struct column_head *columns;
     size_t n_columns;
-    struct table_cell *cells;
     size_t n_cells, cap_cells;
+    struct table_cell *cells __attribute__((counted_by(cap_cells)));
     size_t n_rows;
     struct buf bytes; /* the text of all cells, each with a NUL after it */
 };

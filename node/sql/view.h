@@ -22,8 +22,8 @@ struct view {
     uint32_t server_id;               /* of this node, not of the cluster */
     bool gtids_off;                   /* the source seems to be a MySQL server without GTIDs */
     bool names_ignore_case;           /* the source has lower_case_table_names */
-    struct user_account *users;
     size_t n_users;
+    struct user_account *users __attribute__((counted_by(n_users)));
     struct records records; /* for the source's variables, see node/monitor/source_variables.h */
     /* GTIDs that rewinds have cut from old sources, as text for gtid_find_cut; NULL: none */
     char *cuts;

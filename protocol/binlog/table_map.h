@@ -53,7 +53,7 @@ struct table_map {
     enum flavour flavour;
     char db[TABLE_MAP_NAME_SIZE], table[TABLE_MAP_NAME_SIZE];
     size_t n;
-    struct table_map_column *columns;
+    struct table_map_column *columns __attribute__((counted_by(n)));
     unsigned logged;   /* TABLE_MAP_...: the facts that the event has */
     bool is_described; /* schema_describe has added all other facts */
 };

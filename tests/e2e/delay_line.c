@@ -25,7 +25,7 @@ struct packet {
     int64_t due;
     int to;
     size_t n;
-    char bytes[];
+    char bytes[] __attribute__((counted_by(n)));
 };
 
 static struct packet *first, **tail = &first;

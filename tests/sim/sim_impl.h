@@ -247,7 +247,7 @@ struct segment {
     struct segment *next;
     uint64_t ready;
     size_t n, at;
-    uint8_t data[];
+    uint8_t data[] __attribute__((counted_by(n)));
 };
 
 /* One end of a connection. A struct env_socket is the same thing: a connection that was accepted,

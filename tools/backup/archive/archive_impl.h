@@ -58,8 +58,9 @@ static inline bool archive_is_bad_object(int error)
 /* ---- archive_list.c ---- */
 
 struct object_list {
-    struct layout_object *items; /* sorted by file, then by `from` */
     size_t n, room;
+    /* sorted by file, then by `from` */
+    struct layout_object *items __attribute__((counted_by(room)));
 };
 
 void object_list_free(struct object_list *list);

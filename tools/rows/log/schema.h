@@ -21,8 +21,9 @@ struct schema_column {
 };
 
 struct table_schema {
-    size_t n;                      /* 0: there is no such table, or the account cannot see it */
-    struct schema_column *columns; /* in their order, with the invisible ones */
+    size_t n; /* 0: there is no such table, or the account cannot see it */
+    /* in their order, with the invisible ones */
+    struct schema_column *columns __attribute__((counted_by(n)));
     struct result rows;
     bool has_old_json_text; /* a server was asked, and is MySQL 5.7; for the columns of a map */
     /* why a row may have columns that information_schema does not list */

@@ -21,8 +21,8 @@ struct summary_table {
 enum summary_xa { XA_NONE, XA_PREPARES, XA_COMMITS, XA_ROLLS_BACK };
 
 struct summary {
-    struct summary_table *tables;
     size_t n_tables, room;
+    struct summary_table *tables __attribute__((counted_by(room)));
     unsigned kinds;     /* a bit for each enum change_kind */
     unsigned uncounted; /* as in summary_table, also for unknown tables */
     struct buf statement;

@@ -19,8 +19,8 @@
 
 /* A sorted set of hashes. */
 struct hashes {
-    uint64_t *items;
     size_t n, room;
+    uint64_t *items __attribute__((counted_by(room)));
 };
 
 /* The values of one row, to be looked for. */

@@ -224,8 +224,8 @@ struct undo {
     uint32_t n_changes, n_rows;
     uint64_t *deleted_as; /* for each row: hash of the values with which it was deleted later */
     size_t n_deleted_as;
-    uint32_t *slots; /* a hash table of rows, by their keys */
     size_t n_slots, used_slots;
+    uint32_t *slots __attribute__((counted_by(n_slots))); /* a hash table of rows, by their keys */
     struct value scratch;
 
     /* affected.c */

@@ -5,8 +5,8 @@
 #include <stddef.h>
 
 struct lines {
-    char **all;
     size_t n, capacity;
+    char **all __attribute__((counted_by(capacity)));
 };
 
 #define LOCAL_LINES(name) __attribute__((cleanup(lines_free))) struct lines name = {.n = 0}

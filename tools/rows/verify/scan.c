@@ -42,7 +42,8 @@ struct kept_answer {
     bool is_ready;
     struct result result;
     size_t bytes;
-    bool is_taken[]; /* by each member */
+    size_t members;
+    bool is_taken[] __attribute__((counted_by(members))); /* by each member */
 };
 
 struct scan {
@@ -383,6 +384,7 @@ void scan_promise_answer(struct scan_member *m, struct scan_question q, double n
     struct scan *s = m->scan;
     CHECK(s->holder == m && !s->promised);
     struct kept_answer *a = mem_new(sizeof *a + s->options.members * sizeof *a->is_taken);
+    a->members = s->options.members;
     a->key = mem_str(q.key);
     a->source_id = q.source_id;
     a->asked_at = now;
