@@ -15,6 +15,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/event.h"
 
+#include <stdckdint.h>
 #include <string.h>
 #include <xxhash.h>
 
@@ -94,11 +95,12 @@ static void index_read_entry(struct index_walk *w, struct cur *c, struct index_r
     record->concerns_all = tables == STRETCH_ALL_TABLES;
     record->tables = cur_sub(c, record->concerns_all ? 0 : tables * sizeof(uint32_t));
     index_read_set(c, record);
-    if (step < w->step || step > INT64_MAX - w->place || w->in_group == INDEX_GROUP) {
+    int64_t place;
+    if (step < w->step || ckd_add(&place, w->place, step) || w->in_group == INDEX_GROUP) {
         cur_fail(c);
         return;
     }
-    w->place += step;
+    w->place = (uint64_t)place;
     w->in_group++;
     if (w->hashes != w->place / w->block) {
         cur_fail(c);

@@ -4,7 +4,7 @@
 #include "protocol/base/check.h"
 
 #include <stdarg.h>
-#include <stdint.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,10 +32,11 @@ void *mem_new(size_t n)
 
 void *mem_grow(void *p, size_t count, size_t size)
 {
-    CHECK(size > 0 && count <= SIZE_MAX / size);
-    void *q = realloc(p, count ? count * size : 1);
+    size_t n;
+    CHECK(size > 0 && !ckd_mul(&n, count, size));
+    void *q = realloc(p, n ? n : 1);
     if (!q) {
-        out_of_memory(count * size);
+        out_of_memory(n);
     }
     return q;
 }

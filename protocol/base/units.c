@@ -2,6 +2,7 @@
  * letter in either case. A time must have it in lower case, because "1M" could mean a month. */
 #include "protocol/base/units.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,10 +19,11 @@ static bool units_parse(const char *text, const char *letters, const uint64_t *f
         return false;
     }
     uint64_t number = strtoull(text, nullptr, 10), factor = letter ? factors[letter - letters] : 1;
-    if (number > INT64_MAX / factor) {
+    int64_t product;
+    if (ckd_mul(&product, number, factor)) {
         return false;
     }
-    *result = number * factor;
+    *result = (uint64_t)product;
     return true;
 }
 

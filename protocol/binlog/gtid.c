@@ -10,6 +10,7 @@
 #include "protocol/base/mem.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -106,12 +107,10 @@ bool gtid_read_number(struct cur *c, uint64_t max, uint64_t *v)
     uint64_t n = 0;
     size_t digits = 0;
     while (cur_left(c) && *c->p >= '0' && *c->p <= '9') {
-        uint64_t digit = (uint64_t)(*c->p - '0');
-        if (n > max / 10 || digit > max - n * 10) {
+        if (ckd_mul(&n, n, 10) || ckd_add(&n, n, *c->p - '0') || n > max) {
             cur_fail(c);
             return false;
         }
-        n = n * 10 + digit;
         digits++;
         cur_skip(c, 1);
     }
@@ -380,7 +379,9 @@ uint64_t gtid_set_count(const struct gtid_set *set)
     for (size_t i = 0; i < set->sid_count; i++) {
         for (size_t k = 0; k < set->sids[i].count; k++) {
             uint64_t n = set->sids[i].at[k].end - set->sids[i].at[k].start;
-            sum = n > UINT64_MAX - sum ? UINT64_MAX : sum + n;
+            if (ckd_add(&sum, sum, n)) {
+                return UINT64_MAX;
+            }
         }
     }
     return sum;
@@ -570,7 +571,9 @@ uint64_t gtid_lacking_count(const struct gtid_set *lacking, const struct gtid_se
     }
     while (gtid_set_next(lacking, &at, &pair, nullptr)) {
         uint64_t more = pair.gno - pair_first_lacking(has, &pair) + 1;
-        n = more > UINT64_MAX - n ? UINT64_MAX : n + more;
+        if (ckd_add(&n, n, more)) {
+            return UINT64_MAX;
+        }
     }
     return n;
 }

@@ -27,6 +27,7 @@
 #include "protocol/wire/compress.h"
 #include "protocol/wire/tls.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 enum {
@@ -79,9 +80,9 @@ struct wire {
 
 static size_t input_max(size_t max_packet)
 {
-    size_t headers = (max_packet / PACKET_FRAGMENT + 2) * PACKET_HEADER;
-    CHECK(max_packet < SIZE_MAX - headers - FEED_SLACK);
-    return max_packet + headers + FEED_SLACK;
+    size_t headers = (max_packet / PACKET_FRAGMENT + 2) * PACKET_HEADER, max;
+    CHECK(!ckd_add(&max, max_packet, headers + FEED_SLACK));
+    return max;
 }
 
 struct wire *wire_new(size_t max_packet)

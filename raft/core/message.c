@@ -13,6 +13,7 @@
 #include "protocol/base/fields.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 #define MESSAGE_MAGIC 0x4d504648u /* "HFPM" */
@@ -361,7 +362,8 @@ static int message_get_entries(struct cur *c, struct raft_append_entries *a)
     size_t bytes = n <= MESSAGE_ENTRIES_MAX && n <= cur_left(c) / ENTRY_OVERHEAD
                        ? message_check_entries(*c, n, a->term)
                        : 0;
-    if (!cur_ok(c) || !bytes || a->prev_log_index > UINT64_MAX - n) {
+    uint64_t last_index;
+    if (!cur_ok(c) || !bytes || ckd_add(&last_index, a->prev_log_index, n)) {
         return E_MALFORMED;
     }
     uint8_t *batch = raft_malloc(bytes);
@@ -426,8 +428,9 @@ void message_fetch_put(struct buf *b, const struct message_fetch *f)
 
 int message_fetch_get(struct cur *c, struct message_fetch *f)
 {
+    uint64_t end;
     fields_get(c, f, FIELDS(fetch_fields));
-    return cur_done(c) && f->n && f->n <= MESSAGE_PIECE_MAX && f->offset <= UINT64_MAX - f->n
+    return cur_done(c) && f->n && f->n <= MESSAGE_PIECE_MAX && !ckd_add(&end, f->offset, f->n)
                ? 0
                : E_MALFORMED;
 }

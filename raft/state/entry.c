@@ -11,6 +11,7 @@
 
 #include <lz4.h>
 
+#include <stdckdint.h>
 #include <string.h>
 
 /* Flags of an account: what is stored instead of the two password verifiers, or in addition to them
@@ -346,13 +347,13 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     if (!cur_left(txns)) {
         return false;
     }
-    uint64_t step = cur_lenenc(txns);
-    if (step == 0 || step > UINT64_MAX - last->end) {
+    uint64_t end, step = cur_lenenc(txns);
+    if (ckd_add(&end, last->end, step) || step == 0) {
         cur_fail(txns);
     }
     enum txn_encoding how = cur_u8(txns);
     if (how == TXN_FOLLOWING && cur_ok(txns)) { /* the usual case */
-        last->end += step;
+        last->end = end;
         last->gtid.gno++;
         return true;
     }
@@ -376,7 +377,7 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     if (!cur_ok(txns)) {
         return false;
     }
-    last->end += step;
+    last->end = end;
     last->gtid = g;
     return true;
 }
