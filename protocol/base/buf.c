@@ -5,6 +5,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,11 +61,12 @@ __attribute__((noinline)) static uint8_t *buf_make_room(struct buf *b, size_t n)
     if (b->err) {
         return nullptr;
     }
-    if (n > b->max || b->len > b->max - n) {
+    size_t need;
+    /* SIZE_MAX would leave no room for the NUL below. */
+    if (ckd_add(&need, b->len, n) || need > b->max || need == SIZE_MAX) {
         b->err = E_TOOBIG;
         return nullptr;
     }
-    size_t need = b->len + n;
     if (need > b->cap || !b->data) {
         size_t cap = b->cap ? b->cap : BUF_FIRST;
         while (cap < need) {

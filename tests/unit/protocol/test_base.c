@@ -32,6 +32,14 @@ static void buf_keeps_its_maximum(void)
     buf_free(&b);
 }
 
+static void buf_without_a_maximum_refuses_the_largest_size(void)
+{
+    LOCAL_BUF(b, SIZE_MAX);
+    UNIT_TRUE(!buf_extend(&b, SIZE_MAX));
+    UNIT_INT(b.err, E_TOOBIG);
+    UNIT_UINT(b.len, 0);
+}
+
 static void buf_writes_what_cursor_reads(void)
 {
     static const uint64_t values[] = {0,     1,        250,       251,       65535,
@@ -225,6 +233,7 @@ static void copied_texts_are_harmless(void)
 }
 
 UNIT_MAIN("base", UNIT_TEST(copied_texts_are_harmless), UNIT_TEST(latencies),
-          UNIT_TEST(buf_keeps_its_maximum), UNIT_TEST(buf_writes_what_cursor_reads),
-          UNIT_TEST(cursor_errors_stick), UNIT_TEST(checksums_agree),
-          UNIT_TEST(messages_grow_on_the_way_up), UNIT_TEST(addresses))
+          UNIT_TEST(buf_keeps_its_maximum),
+          UNIT_TEST(buf_without_a_maximum_refuses_the_largest_size),
+          UNIT_TEST(buf_writes_what_cursor_reads), UNIT_TEST(cursor_errors_stick),
+          UNIT_TEST(checksums_agree), UNIT_TEST(messages_grow_on_the_way_up), UNIT_TEST(addresses))
