@@ -219,11 +219,9 @@ static bool build_credential(struct control *control, const void *what, struct r
 
 static void read_credential(struct sql_call *call, struct record_credential *c)
 {
-    uint64_t id = 0;
-    (void)(sql_need_word(call, "SERVER") && sql_read_number(call, &id) &&
+    (void)(sql_need_word(call, "SERVER") && sql_read_u32(call, &c->server_id) &&
            sql_need_word(call, "HOSTS") &&
            sql_read_public(call, "HOSTS", c->hosts, sizeof c->hosts));
-    c->server_id = (uint32_t)id;
     c->is_limited = sql_take_word(call, "LIMITED");
     snprintf(c->tls_option, sizeof c->tls_option, "%s",
              sql_match(call, "REQUIRE SSL")    ? "SSL"

@@ -263,14 +263,13 @@ static void choose_next_secret(const struct control *control, char next[SECRET_S
 
 static void read_key_step(struct sql_call *call, bool is_local, struct key_work *w)
 {
-    uint64_t id = 0;
     while (w->step < KEY_STEPS && !sql_take_word(call, STEP_WORDS[w->step])) {
         w->step++;
     }
     if (w->step == KEY_STEPS || (w->step == STEP_FINISH && !w->is_for_secret)) {
         sql_syntax(call);
     } else if (w->is_for_secret && w->step > STEP_PREPARE) {
-        sql_read_number(call, &id);
+        sql_read_u32(call, &w->id);
     } else if (w->is_for_secret && w->step == STEP_PREPARE && is_local) {
         (void)(sql_need_word(call, "IDENTIFIED") && sql_need_word(call, "BY") &&
                sql_read_text(call, "IDENTIFIED BY", w->next, sizeof w->next));
@@ -280,7 +279,6 @@ static void read_key_step(struct sql_call *call, bool is_local, struct key_work 
     } else if (w->is_for_secret && w->step == STEP_PREPARE) {
         choose_next_secret(call->control, w->next);
     }
-    w->id = (uint32_t)id;
 }
 
 void sql_alter_keys(struct sql_call *call)

@@ -298,7 +298,6 @@ bool released_is_known(const struct failover *f);
 /* ---- sql_servers.c ---- */
 
 struct sql_call;
-bool sql_read_u32(struct sql_call *call, uint32_t *value);
 /* Fails the statement unless it comes from that server's gate, or from an account with a role. */
 bool sql_may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles);
 

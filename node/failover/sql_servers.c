@@ -49,16 +49,6 @@ bool sql_may_speak_for(struct sql_call *call, uint32_t server_id, uint32_t roles
     return is_gate_of(call, server_id) || sql_require_role(call, roles);
 }
 
-bool sql_read_u32(struct sql_call *call, uint32_t *value)
-{
-    uint64_t number = 0;
-    if (sql_read_number(call, &number) && number > UINT32_MAX) {
-        sql_fail(call, ERROR_invalid_argument, "invalid number %" PRIu64 " (0-4294967295)", number);
-    }
-    *value = (uint32_t)number;
-    return !call->failed;
-}
-
 /* ---- reading ---- */
 
 static enum rebuild_verdict sql_judge_rebuild(const struct control *control,

@@ -200,14 +200,12 @@ static void refuse_if_source_lives(struct sql_call *call)
 static void read_begin(struct sql_call *call, struct source_change *with)
 {
     struct env_addr to;
-    uint64_t to_id = 0;
     with->kind = (enum source_change_kind)read_one_of(call, SOURCE_CHANGE_KIND_NAMES,
                                                       SOURCE_CHANGE_KINDS);
     sql_read_server_address(call, &to);
-    sql_read_number(call, &to_id);
+    sql_read_u32(call, &with->to_id);
     memcpy(with->to_host, to.host, sizeof with->to_host);
     with->to_port = to.port;
-    with->to_id = (uint32_t)to_id;
     if (!sql_take_word(call, "FORCE") && with->kind == SOURCE_CHANGE_FAILOVER) {
         refuse_if_source_lives(call);
     }

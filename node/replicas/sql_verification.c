@@ -29,15 +29,13 @@ void sql_put_verify_seconds(struct table *table, const struct control *control, 
 
 void sql_show_verification(struct sql_call *call)
 {
-    uint64_t server_id = 0;
+    uint32_t server_id = 0;
     LOCAL_BUF(hex, SQL_TEXT_MAX);
-    if (!sql_read_number(call, &server_id) || !sql_expect_end(call) ||
-        !sql_majority_confirms(call)) {
+    if (!sql_read_u32(call, &server_id) || !sql_expect_end(call) || !sql_majority_confirms(call)) {
         return;
     }
     struct table *table = table_for(ANSWER_VERIFICATION);
-    verification_put_hex(
-        verifications_get(cluster_state(call->control->cluster), (uint32_t)server_id), &hex);
+    verification_put_hex(verifications_get(cluster_state(call->control->cluster), server_id), &hex);
     TABLE_ROW(table, env_wall(call->control->loop) / 1000000, buf_cstr(&hex));
     reply_rows(call->reply, table);
 }

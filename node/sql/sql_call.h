@@ -81,6 +81,7 @@ void sql_read_range(struct sql_call *call, uint64_t *from, uint64_t *count);
 bool sql_expect_end(struct sql_call *call);
 /* Takes a whole number. Error 1064 if something else comes next. */
 bool sql_read_number(struct sql_call *call, uint64_t *number);
+bool sql_read_u32(struct sql_call *call, uint32_t *value); /* also fails if it does not fit */
 /* Takes a token of one of these kinds. NULL and error 1064 if something else comes next. */
 const char *sql_take_either(struct sql_call *call, enum sql_token_kind a, enum sql_token_kind b);
 /* Takes a string. NULL and error 1064 if something else comes next. */

@@ -5,6 +5,7 @@
 #include "node/sql/view.h"
 #include "node/sql/sql_call.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -235,6 +236,16 @@ bool sql_read_number(struct sql_call *call, uint64_t *number)
     }
     *number = strtoull(sql_take(call)->text, nullptr, 10);
     return true;
+}
+
+bool sql_read_u32(struct sql_call *call, uint32_t *value)
+{
+    uint64_t number = 0;
+    if (sql_read_number(call, &number) && number > UINT32_MAX) {
+        sql_fail(call, ERROR_invalid_argument, "invalid number %" PRIu64 " (0-4294967295)", number);
+    }
+    *value = (uint32_t)number;
+    return !call->failed;
 }
 
 /* Is the token one of the alternatives in "A|B|C"? `words` has n characters. */
