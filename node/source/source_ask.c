@@ -428,7 +428,7 @@ static void take_fact(struct source *s, enum source_fact fact)
  * counts it as another semi-sync replica. So does MySQL, while it waits to write to that dump. So
  * each dump holds a lock whose name has its term, by which a later leader finds it. Each term has
  * two names: after a reconnect, the dump before may still hold one. */
-static void put_dump_lock(const struct source *s, uint64_t term, char which, struct buf *sql)
+static void put_dump_lock(const struct source *s, uint64_t term, int which, struct buf *sql)
 {
     char secret[SEAL_WORD_SIZE];
     login_policy_lock_secret(s->cluster, "dump", secret);
@@ -437,7 +437,7 @@ static void put_dump_lock(const struct source *s, uint64_t term, char which, str
 
 static void build_dump_lock(struct source *s, struct buf *sql)
 {
-    for (char which = 'a'; which <= 'b'; which++) {
+    for (int which = 'a'; which <= 'b'; which++) {
         buf_str(sql, which == 'a' ? "DO GET_LOCK(" : " OR GET_LOCK(");
         put_dump_lock(s, cluster_term(s->cluster), which, sql);
         buf_str(sql, ", 0)");
@@ -450,7 +450,7 @@ bool source_put_old_dump_query(const struct source *s, struct buf *sql)
     uint64_t own = cluster_term(s->cluster);
     buf_str(sql, "SELECT CONCAT_WS(' ', NULL");
     for (uint64_t term = own > TERMS ? own - TERMS : 1; term < own; term++) {
-        for (char which = 'a'; which <= 'b'; which++) {
+        for (int which = 'a'; which <= 'b'; which++) {
             buf_str(sql, ", IS_USED_LOCK(");
             put_dump_lock(s, term, which, sql);
             buf_str(sql, ")");

@@ -146,7 +146,7 @@ static uint8_t *join_pieces(struct iterator *iterator, const struct iterator_eve
     struct errmsg em = {.text = ""};
     uint8_t *all = fuzz_exact(nullptr, 0);
     MUST(ev->n > CUT_FROM);
-    all = realloc(all, ev->n);
+    all = mem_grow(all, ev->n, 1);
     while (at < ev->n) {
         if (iterator_next_piece(iterator, 7, &piece, &n, &em)) {
             MUST(em.text[0]);

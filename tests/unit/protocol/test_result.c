@@ -1,6 +1,7 @@
 /* test_result: result sets that we write can be read back, with and without CAP_DEPRECATE_EOF.
  * Responses of real servers can be read. Error packets have the same bytes as MySQL's and are
  * cut at the same length. Truncated, changed and endless responses do no harm. */
+#include "protocol/base/mem.h"
 #include "protocol/wire/result.h"
 #include "protocol/wire/wire.h"
 #include "tests/peer.h"
@@ -322,7 +323,7 @@ static void survives(const struct buf *stream, uint32_t caps, size_t change, boo
         if (i == change && n) {
             if (cut) {
                 n = x % n;
-                exact = realloc(exact, n ? n : 1);
+                exact = mem_grow(exact, n, 1);
             } else {
                 exact[x % n] = (uint8_t)(x >> 32);
             }

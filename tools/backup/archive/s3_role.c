@@ -49,7 +49,7 @@ static bool role_is_word(const char *text)
     return n && !text[n];
 }
 
-static bool role_json_skip(struct cur *c, char expected)
+static bool role_json_skip(struct cur *c, uint8_t expected)
 {
     while (isspace(cur_peek_u8(c))) {
         cur_skip(c, 1);

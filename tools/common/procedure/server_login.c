@@ -327,8 +327,8 @@ static const char *login_choose_account(struct run *r, const char *address, stru
     const char *user = run_db_user(r);
     enum own_account meant = own_account_meant_by(user);
     if (r->options.unattended && r->has_login_policy && meant != OWN_ACCOUNTS) {
-        bool is_told = credential_try(r, address, c, meant, password) ||
-                       credential_try(r, address, c, meant, password);
+        bool is_told = credential_try(r, address, c, meant, password);
+        is_told = is_told || credential_try(r, address, c, meant, password); /* a second try */
         /* A server that has a credential must never get the shared password. */
         if (!is_told || c->exists) {
             return c->users[meant][0] ? c->users[meant] : user;
