@@ -281,7 +281,9 @@ static bool sql_list_lock_holders(struct call *c)
     buf_str(c->out, "-\n");
     for (const char *call = c->sql; (call = strstr(call + 1, "IS_USED_LOCK('"));) {
         uint32_t id = sql_holder_id(&(struct call){.m = c->m, .sql = call}, "('");
-        buf_printf(c->out, id ? " %u" : "", (unsigned)id);
+        if (id) {
+            buf_printf(c->out, " %u", (unsigned)id);
+        }
     }
     return true;
 }

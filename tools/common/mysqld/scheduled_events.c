@@ -329,7 +329,7 @@ static void events_end_context(struct run *r, struct server *s, struct event_con
 static void events_disable(struct run *r, struct server *s, const char *which)
 {
     LOCAL_RESULT(events);
-    struct event_context context = {nullptr};
+    struct event_context context = {};
     events_select(r, s, "", EVENT_CATALOG, which, &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         events_alter_one(r, s, &context, &events, i, s->dialect.disable_on_replica);
@@ -438,7 +438,7 @@ static void events_apply_list(struct run *r, struct server *s, const char *list,
         ", " EVENT_SUM " AS Sum, STATUS, ORIGINATOR = @@server_id AS Is_own, "
         "%d AND UNIX_TIMESTAMP(LAST_ALTERED) >= %llu AS Is_newer, %d AND " IS_DUE " AS Is_due",
         is_stored, is_stored ? strtoull(list, nullptr, 10) : 0, is_stored);
-    struct event_context context = {nullptr};
+    struct event_context context = {};
     events_select(r, s, more, EVENT_CATALOG, "TRUE", &events);
     for (size_t i = 0; i < events.nrows && run_ok(r); i++) {
         const char *wanted = events_decide(r, &items, &events, i);

@@ -31,7 +31,7 @@ struct unsynced unsynced_read(const struct local_server *s)
 {
     const struct unsynced damaged = {UNSYNCED_DIVERGED,
                                      .reason = "its file " GATE_UNSYNCED_FILE " is unreadable"};
-    struct unsynced mark = {UNSYNCED_NONE};
+    struct unsynced mark = {.stage = UNSYNCED_NONE};
     LOCAL_STR(path) = server_config_path(s->dir, GATE_UNSYNCED_FILE, "");
     LOCAL_BUF(text, RUN_TEXT_MAX);
     if (input_read_path(path, &text)) {

@@ -121,7 +121,7 @@ static void less_is_no_news(void)
 static void damage(off_t at)
 {
     char path[500];
-    uint8_t byte;
+    uint8_t byte = 0;
     snprintf(path, sizeof path, "%s/peers", dir);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     UNIT_TRUE(fd >= 0 && pread(fd, &byte, 1, at) == 1);

@@ -51,9 +51,9 @@ static void a_note_takes_effect_with_its_entry(void)
     struct state *s = state_new(), *back = nullptr;
     LOCAL_BUF(b, ENTRY_MAX);
     for (size_t length = 0; length < 8; length++) { /* each amount of padding */
-        entry_put_setting(&b, "waive", "xxxxxxxx" + length);
+        entry_put_setting(&b, "waive", &"xxxxxxxx"[length]);
         UNIT_INT(apply_with_note(s, &b), 0);
-        UNIT_STR(state_setting(s, "waive"), "xxxxxxxx" + length);
+        UNIT_STR(state_setting(s, "waive"), &"xxxxxxxx"[length]);
     }
     entry_put_purge(&b, &(struct entry_purge){.era = 9, .name = "unknown"});
     UNIT_INT(apply_with_note(s, &b), E_CONTRADICTION);

@@ -1266,7 +1266,7 @@ static void removed_servers_make_room_unless_they_have_marks(void)
     for (uint32_t id = 3; id <= 1000; id++) {
         UNIT_TRUE(servers_have_room(s, id));
         add_server(s, id, "", 1u << ON_GATE_INSTALLED);
-        apply_record(s, &(struct record){.kind = RECORD_CHECK, .check = {id, "lag"}});
+        apply_record(s, &(struct record){.kind = RECORD_CHECK, .check = {id, .name = "lag"}});
     }
     UNIT_TRUE(has_server(s, 1) && has_server(s, 2) && !has_server(s, 3) && has_server(s, 1000));
     UNIT_UINT(s->records.n, 2 * SERVERS_MAX - 2);
