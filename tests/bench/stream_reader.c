@@ -140,7 +140,7 @@ static void run_replica(char **argv, uint32_t id, bool gtid, bool tls, int ready
     exit_unless(fd >= 0 && raw_log_in(fd, w, &opts), "log in");
     run_statement(fd, w, set_checksum);
     exit_unless(write(ready, &c, 1) == 1 && read(go, &c, 1) == 0, "wait for the others");
-    command_put_binlog_dump(w, &d);
+    exit_unless(!command_put_binlog_dump(w, &d), "build the request");
     wire_seq_separate(w, true);
     exit_unless(raw_push(fd, w), "request the binlog");
     *bytes = tls ? read_encrypted(fd, w) : read_plain(fd);
@@ -221,7 +221,7 @@ static int measure_lag(char **argv)
                     raw_log_in(replica, w, &opts) && raw_log_in(source, to, &opts),
                 "log in");
     run_statement(replica, w, set_checksum);
-    command_put_binlog_dump(w, &d);
+    exit_unless(!command_put_binlog_dump(w, &d), "build the request");
     exit_unless(raw_push(replica, w), "request the binlog");
     for (size_t i = 0; i < n; i++) {
         char text[64], sql[128];
@@ -256,7 +256,7 @@ static int hold_replicas(char **argv, bool tls)
         int fd = raw_dial(argv[2]);
         exit_unless(fd >= 0 && raw_log_in(fd, w, &opts), "log in");
         run_statement(fd, w, set_checksum);
-        command_put_binlog_dump(w, &d);
+        exit_unless(!command_put_binlog_dump(w, &d), "build the request");
         exit_unless(raw_push(fd, w), "request the binlog");
         fds[i] = (struct pollfd){.fd = fd, .events = POLLIN};
     }
@@ -278,7 +278,8 @@ static int follow(char **argv)
     struct wire *w = wire_new(1 << 20);
     exit_unless(fd >= 0 && raw_log_in(fd, w, &opts), "log in");
     run_statement(fd, w, set_checksum);
-    command_put_binlog_dump(w, &(struct binlog_dump){.server_id = 899998, .pos = 4});
+    exit_unless(!command_put_binlog_dump(w, &(struct binlog_dump){.server_id = 899998, .pos = 4}),
+                "build the request");
     exit_unless(raw_push(fd, w), "request the binlog");
     read_plain(fd);
     return 1;

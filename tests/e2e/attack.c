@@ -16,6 +16,7 @@
  * The connections go to the PORTs of 127.0.0.1 in turn. If the node closes a connection, a new one
  * is made. At the end the program prints how many connections there were, and how often an attack
  * came so far that it could do harm. If none did, the exit status is 1. */
+#include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
 #include "protocol/binlog/gtid.h"
@@ -176,9 +177,9 @@ static void make_gtids(void)
 {
     struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL);
     struct gtid gtid = {.flavour = FLAVOUR_MYSQL, .gno = 1};
-    uuid_parse(gtid.uuid, UUID);
+    CHECK(!uuid_parse(gtid.uuid, UUID));
     for (size_t i = 0; i < 1000000; i++, gtid.gno += 2) {
-        gtid_set_add(set, &gtid);
+        CHECK(!gtid_set_add(set, &gtid));
     }
     buf_init(&many_gtids, 64 << 20);
     gtid_set_encode(set, &many_gtids);
@@ -204,7 +205,7 @@ static void dumps(int fd, struct wire *w)
                             .by_gtid = true,
                             .gtids = many_gtids.data,
                             .ngtids = many_gtids.len};
-    command_put_binlog_dump(w, &d);
+    CHECK(!command_put_binlog_dump(w, &d));
     if (raw_push(fd, w)) {
         struck++;
         hold(fd);

@@ -89,7 +89,7 @@ static void fuzz_names(struct span bytes)
     LOCAL_STR(text) = mem_printf("%.*s", (int)bytes.len, (const char *)bytes.data);
     struct s3_url url;
     struct layout_object object = {LAYOUT_PIECE, {.era = 1}, 0, 1}, back;
-    s3_url_parse(text, &url, nullptr);
+    (void)s3_url_parse(text, &url, nullptr);
     MUST(!layout_parse("c", text, &back) || layout_name_ok(back.name.file));
     snprintf(object.name.file, sizeof object.name.file, "%s", text);
     if (layout_name_ok(object.name.file)) {

@@ -213,7 +213,7 @@ static void check_gtids(struct world *w, struct world_node *node)
         node->n_counted = 0;
     }
     while (node->n_counted < n) {
-        gtid_set_add(node->counted, &w->history->txns[node->n_counted++].gtid);
+        CHECK(!gtid_set_add(node->counted, &w->history->txns[node->n_counted++].gtid));
     }
     if (state->executed && !gtid_set_equal(node->counted, state->executed)) {
         struct buf a, b;

@@ -108,7 +108,7 @@ static void sim_dump_put_state(struct session *s)
     struct gtid_set *state = gtid_set_copy(h->files[s->file]->before);
     struct buf event;
     for (size_t i = h->files[s->file]->first_txn; i < s->next_txn; i++) {
-        gtid_set_add(state, &h->txns[i].gtid);
+        CHECK(!gtid_set_add(state, &h->txns[i].gtid));
     }
     buf_init(&event, 4096);
     event_build_gtid_list(&event, source->options.server_id, CHECKSUM_CRC32, state, 0, s->pos);

@@ -5,6 +5,7 @@
  * would have needed. */
 #include "tests/sim/service/service.h"
 
+#include "protocol/base/check.h"
 #include "tools/common/client/conn.h"
 #include "tools/common/client/task.h"
 #include "tools/common/procedure/run.h"
@@ -144,7 +145,7 @@ static void guard_run(void *arg)
     }
     for (int i = 0; i < NODES; i++) {
         g->feeds[i] = (struct guard_feed){g, service.nodes[i].host};
-        task_start(guard_serve_node, &g->feeds[i]);
+        CHECK(task_start(guard_serve_node, &g->feeds[i]));
     }
     for (;;) {
         clock_sleep(60000);

@@ -415,7 +415,7 @@ static void flood_run(void *arg)
 {
     (void)arg;
     for (int i = 0; i < NODES; i++) {
-        task_start(flood_node, service.nodes[i].host);
+        CHECK(task_start(flood_node, service.nodes[i].host));
     }
     for (;;) {
         clock_sleep(60000);

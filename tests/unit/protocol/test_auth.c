@@ -332,7 +332,7 @@ static int full_begin(struct full *f, const struct client_auth_opts *co)
     f->cw = wire_new(1 << 16);
     server_auth_start(f->sa, f->sw);
     move(f->sw, f->cw, 0, &f->em);
-    wire_next(f->cw, &f->p, &f->em);
+    UNIT_INT(wire_next(f->cw, &f->p, &f->em), 1);
     UNIT_INT(client_auth_packet(f->ca, f->cw, &f->p, &f->em), CLIENT_AUTH_MORE);
     move(f->cw, f->sw, 0, &f->em);
     UNIT_INT(wire_next(f->sw, &f->p, &f->em), 1);
@@ -342,7 +342,7 @@ static int full_begin(struct full *f, const struct client_auth_opts *co)
     int rc = client_auth_packet(f->ca, f->cw, &f->p, &f->em);
     move(f->cw, f->sw, 0, &f->em);
     f->p.len = 0;
-    wire_next(f->sw, &f->p, &f->em);
+    (void)wire_next(f->sw, &f->p, &f->em);
     return rc;
 }
 

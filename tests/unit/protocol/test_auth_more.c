@@ -185,7 +185,7 @@ struct login {
 static void move(struct wire *from, struct wire *to)
 {
     struct buf *out = wire_output(from);
-    wire_feed(to, out->data, out->len, nullptr);
+    (void)wire_feed(to, out->data, out->len, nullptr);
     buf_consume(out, out->len);
 }
 
@@ -438,7 +438,7 @@ static int say(struct scripted *s, const void *data, size_t n)
     move(s->client, s->server);
     s->answer = (struct packet){};
     if (rc == CLIENT_AUTH_MORE) {
-        wire_next(s->server, &s->answer, nullptr);
+        (void)wire_next(s->server, &s->answer, nullptr);
     }
     return rc;
 }

@@ -535,7 +535,7 @@ static void large_sets(void)
     UNIT_INT(gtid_set_parse(set, (const char *)b.data, b.len, nullptr), 0);
     for (uint64_t i = 1; i <= N; i++) {
         g.gno = 2 * i;
-        gtid_set_add(other, &g);
+        UNIT_INT(gtid_set_add(other, &g), 0);
         UNIT_REQUIRE(gtid_set_contains(set, &g));
         g.gno++;
         UNIT_REQUIRE(!gtid_set_contains(set, &g));
@@ -544,7 +544,7 @@ static void large_sets(void)
     round_trip(set);
     for (uint64_t i = 1; i < N; i++) { /* fills each gap, from the end */
         g.gno = 2 * (N - i) + 1;
-        gtid_set_add(other, &g);
+        UNIT_INT(gtid_set_add(other, &g), 0);
     }
     UNIT_UINT(gtid_set_intervals(other), 1);
     UNIT_INT(gtid_set_subtract(other, set), 0);

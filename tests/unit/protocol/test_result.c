@@ -154,7 +154,7 @@ static void table_round_trip(uint32_t caps, uint8_t packets)
     result_init(&r, 1 << 16);
     write_table(w, caps);
     wire_seq_set(reader, 1);
-    wire_feed(reader, wire_output(w)->data, wire_output(w)->len, &em);
+    UNIT_INT(wire_feed(reader, wire_output(w)->data, wire_output(w)->len, &em), 0);
     UNIT_INT(read_all(reader, &r, caps, &em), RESULT_DONE);
     UNIT_UINT(wire_pending(reader), 0);
     wire_output(w)->len = 0;

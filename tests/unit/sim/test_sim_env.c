@@ -120,7 +120,7 @@ static void note_run(struct env_msg *msg)
     if (note->write) {
         struct env_file *file;
         if (env_open(note->env, "/slow", ENV_WRITE | ENV_CREATE, &file, nullptr) == 0) {
-            env_sync(file, nullptr);
+            (void)env_sync(file, nullptr);
             env_close(file);
         }
     }
@@ -402,10 +402,10 @@ static void replace_without_sync(struct small *s, struct env *env)
 {
     struct env_file *file;
     s->rv = env_open(env, "/f.tmp", ENV_WRITE | ENV_CREATE, &file, nullptr);
-    env_pwrite(file, "new and longer", 14, 0, nullptr);
+    (void)env_pwrite(file, "new and longer", 14, 0, nullptr);
     env_close(file);
-    env_rename(env, "/f.tmp", "/f", nullptr);
-    env_sync_dir(env, "/", nullptr);
+    (void)env_rename(env, "/f.tmp", "/f", nullptr);
+    (void)env_sync_dir(env, "/", nullptr);
 }
 
 static void rename_without_sync_can_lose_the_content(void)
@@ -579,8 +579,8 @@ static void planted_faults_hit_the_nth_call(void)
 static void die(struct small *s, struct env *env)
 {
     s->file = nullptr;
-    env_open(env, "/log", ENV_WRITE | ENV_CREATE, &s->file, nullptr);
-    env_pwrite(s->file, "x", 1, 0, nullptr);
+    (void)env_open(env, "/log", ENV_WRITE | ENV_CREATE, &s->file, nullptr);
+    (void)env_pwrite(s->file, "x", 1, 0, nullptr);
     if (s->n++ == 0) {
         env_fatal(env, "no reason at all: %d", 7);
     }

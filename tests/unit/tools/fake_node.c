@@ -65,7 +65,7 @@ static bool next(int fd, struct wire *w, struct packet *p)
         if (n <= 0) {
             return false;
         }
-        wire_feed(w, chunk, (size_t)n, nullptr);
+        (void)wire_feed(w, chunk, (size_t)n, nullptr);
     }
 }
 

@@ -1,6 +1,7 @@
 /* made_archive.c: writes made-up files into an archive, without a cluster. */
 #include "tests/unit/tools/made_archive.h"
 
+#include "protocol/base/check.h"
 #include "protocol/base/crc.h"
 #include "storage/index.h"
 
@@ -27,7 +28,7 @@ static struct gtid_set *made_state(unsigned number)
     struct gtid last = {.flavour = FLAVOUR_MARIADB, .server = 1, .gno = 10 * (uint64_t)number};
     struct gtid_set *set = number ? gtid_set_new(FLAVOUR_MARIADB) : nullptr;
     if (set) {
-        gtid_set_add(set, &last);
+        CHECK(!gtid_set_add(set, &last));
     }
     return set;
 }

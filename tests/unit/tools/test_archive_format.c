@@ -68,7 +68,7 @@ static void every_changed_or_missing_byte_is_damage(void)
     for (int encrypts = 0; encrypts < 2; encrypts++) {
         const struct cipher *cipher = encrypts ? &SECRET : &PLAIN;
         LOCAL_BUF(object, OBJECT_MAX);
-        object_make(cipher, "a", text_of("some content"), text_of("record"), &object);
+        UNIT_INT(object_make(cipher, "a", text_of("some content"), text_of("record"), &object), 0);
         UNIT_INT(read_object(cipher, "a", span_of(&object)), 0);
         UNIT_INT(read_object(cipher, "b", span_of(&object)), E_CORRUPT);
         for (size_t i = 0; i < object.len; i++) {
@@ -91,10 +91,10 @@ static void a_key_hides_and_authenticates(void)
     LOCAL_BUF(same, OBJECT_MAX);
     LOCAL_BUF(other, OBJECT_MAX);
     LOCAL_BUF(plain, OBJECT_MAX);
-    object_make(&SECRET, "a", text_of("content"), text_of("record"), &one);
-    object_make(&SECRET, "a", text_of("content"), text_of("record"), &same);
-    object_make(&SECRET, "a", text_of("contend"), text_of("record"), &other);
-    object_make(&PLAIN, "a", text_of("content"), text_of("record"), &plain);
+    UNIT_INT(object_make(&SECRET, "a", text_of("content"), text_of("record"), &one), 0);
+    UNIT_INT(object_make(&SECRET, "a", text_of("content"), text_of("record"), &same), 0);
+    UNIT_INT(object_make(&SECRET, "a", text_of("contend"), text_of("record"), &other), 0);
+    UNIT_INT(object_make(&PLAIN, "a", text_of("content"), text_of("record"), &plain), 0);
     UNIT_MEM(one.data, same.data, one.len);
     UNIT_TRUE(memcmp(one.data, other.data, 12) != 0); /* the nonces */
     UNIT_TRUE(!memmem(one.data, one.len, "content", 7) && !memmem(one.data, one.len, "record", 6));
@@ -104,7 +104,7 @@ static void a_key_hides_and_authenticates(void)
     struct cipher forger = SECRET; /* knows the id of the key */
     forger.key[31] = 1;
     buf_reset(&other);
-    object_make(&forger, "a", text_of("content"), text_of("record"), &other);
+    UNIT_INT(object_make(&forger, "a", text_of("content"), text_of("record"), &other), 0);
     UNIT_INT(read_object(&SECRET, "a", span_of(&other)), E_CORRUPT);
 
     buf_reset(&one);
@@ -149,7 +149,7 @@ static void a_mariadb_state_survives_exactly(void)
 {
     static const char state[] = "0-0-40,0-7-12,0-2-9,1-3-5,1-0-8";
     struct archive_file file = made_description(1, 10), back;
-    gtid_set_parse(file.after, state, strlen(state), nullptr);
+    UNIT_INT(gtid_set_parse(file.after, state, strlen(state), nullptr), 0);
     LOCAL_BUF(bytes, OBJECT_MAX);
     LOCAL_BUF(text, OBJECT_MAX);
     description_encode(&file, &bytes);
@@ -330,7 +330,7 @@ static void an_open_file_ends_at_its_first_hole(void)
     made_put_piece(a, 1, ARCHIVE_SEGMENT + 100, ARCHIVE_SEGMENT + 300, &em);
     made_put_piece(a, 1, ARCHIVE_SEGMENT + 301, ARCHIVE_SEGMENT + 400, &em);
     UNIT_INT(archive_describe(a, &name, &file, &em), E_NOTFOUND);
-    archive_put_segment(a, &name, 0, (struct span){right.data, ARCHIVE_SEGMENT}, &em);
+    UNIT_INT(archive_put_segment(a, &name, 0, (struct span){right.data, ARCHIVE_SEGMENT}, &em), 0);
     UNIT_INT(archive_describe(a, &name, &file, &em), 0);
     UNIT_INT(archive_read(a, &file, take_bytes, &got, &em), 0);
     UNIT_REQUIRE(!file.is_closed && got.len == right.len);
@@ -372,15 +372,16 @@ static void verify_finds_objects_that_do_not_fit_together(void)
         files[i] = made_description(i + 1, 100);
     }
     files[0].sum++;
-    gtid_set_parse(files[1].before, "0-1-11", 6, nullptr);
-    gtid_set_parse(files[2].before, "0-1-20,0-0-20", 13, nullptr); /* a mark is no gap */
-    files[4].previous.era = 0;                                     /* nor is a source reset */
+    UNIT_INT(gtid_set_parse(files[1].before, "0-1-11", 6, nullptr), 0);
+    UNIT_INT(gtid_set_parse(files[2].before, "0-1-20,0-0-20", 13, nullptr),
+             0);               /* a mark is no gap */
+    files[4].previous.era = 0; /* nor is a source reset */
     gtid_set_clear(files[4].before);
     LOCAL_BUF(bytes, OBJECT_MAX);
     made_bytes(4, 100, &bytes);
-    archive_put_segment(a, &files[3].name, 0, span_of(&bytes), &em);
-    archive_put_index(a, &files[3].name, text_of("not an index"), &em);
-    archive_put_closed(a, &files[3], &em);
+    UNIT_INT(archive_put_segment(a, &files[3].name, 0, span_of(&bytes), &em), 0);
+    UNIT_INT(archive_put_index(a, &files[3].name, text_of("not an index"), &em), 0);
+    UNIT_INT(archive_put_closed(a, &files[3], &em), 0);
     for (unsigned i = 0; i < 5; i++) {
         UNIT_INT(made_put_as(a, i + 1, &files[i], &em), i == 3 ? E_CONTRADICTION : 0);
     }

@@ -29,7 +29,7 @@ static enum error_name error_after(void (*steps)(struct run *, struct server *),
     steps(&r, &s);
     enum error_name error = r.failure.name;
     run_recover(&r, attempt, nullptr);
-    run_end(&r, &json);
+    (void)run_end(&r, &json);
     node_close(&node);
     fake_node_stop(&cluster);
     fake_node_stop(&server);

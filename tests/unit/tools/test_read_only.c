@@ -40,7 +40,7 @@ static bool step_sends(bool (*step)(struct run *, struct server *), unsigned ver
     struct attempt attempt = run_attempt(&r);
     UNIT_TRUE(step(&r, &s));
     run_recover(&r, attempt, nullptr);
-    run_end(&r, &json);
+    (void)run_end(&r, &json);
     LOCAL_STR(log) = fake_node_log(&fake);
     fake_node_stop(&fake);
     return strstr(log, statements);

@@ -558,7 +558,9 @@ static void cut_gtids_are_recognized(void)
 {
     for (uint64_t gno = 90; gno <= 95; gno++) {
         LOCAL_GTIDS(has) = gtid_set_new(FLAVOUR_MARIADB);
-        gtid_set_add(has, &(struct gtid){.flavour = FLAVOUR_MARIADB, .server = 1, .gno = gno});
+        UNIT_INT(
+            gtid_set_add(has, &(struct gtid){.flavour = FLAVOUR_MARIADB, .server = 1, .gno = gno}),
+            0);
         LOCAL_GTIDS(found) = gtid_find_cut("0-2-90..95,0-1-91..94,1-1-90..95", has);
         UNIT_INT(found != nullptr, gno >= 91 && gno <= 94);
     }

@@ -394,7 +394,7 @@ static inline unsigned client_command(struct client *c, enum command command)
 
 static inline void client_dump(struct client *c, const struct binlog_dump *dump)
 {
-    command_put_binlog_dump(c->wire, dump);
+    UNIT_INT(command_put_binlog_dump(c->wire, dump), 0);
     wire_seq_separate(c->wire, true);
     c->dumping = true;
     c->seq = 1;

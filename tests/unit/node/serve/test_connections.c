@@ -101,7 +101,7 @@ static bool log_in(int fd, bool dump)
         command_put_query(w, CAPS_CLIENT, set, sizeof set - 1);
         rv = push(fd, w) && pull(fd, w, &p) ? CLIENT_AUTH_DONE : E_CLOSED;
         wire_seq_reset(w);
-        command_put_binlog_dump(w, &d);
+        (void)command_put_binlog_dump(w, &d); /* the next line fails then */
         /* reads only the first event of the dump */
         rv = push(fd, w) && pull(fd, w, &p) ? rv : E_CLOSED;
     }

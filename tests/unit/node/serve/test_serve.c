@@ -191,7 +191,7 @@ static void dumps_by_gtid(void)
                 continue;
             }
             if (ev->ends_txn && ev->has_gtid) {
-                gtid_set_add(have, &ev->gtid);
+                UNIT_INT(gtid_set_add(have, &ev->gtid), 0);
             }
             (void)client_open(&c);
             replica_variables(&c);
@@ -232,7 +232,7 @@ static void marks_what_it_skips(void)
     for (size_t e = 0; e < node.files[0]->n_events; e++) {
         const struct binlog_event *ev = &node.files[0]->events[e];
         if (ev->ends_txn) {
-            gtid_set_add(have, &ev->gtid);
+            UNIT_INT(gtid_set_add(have, &ev->gtid), 0);
             end_of_last = ev->end;
         }
     }
@@ -293,7 +293,7 @@ static void dumps_a_named_file_by_gtid(void)
     for (size_t e = 0; e < node.files[1]->n_events; e++) {
         const struct binlog_event *ev = &node.files[1]->events[e];
         if (ev->ends_txn && n++ % 2) {
-            gtid_set_add(have, &ev->gtid);
+            UNIT_INT(gtid_set_add(have, &ev->gtid), 0);
         }
     }
     (void)client_open(&c);
@@ -351,7 +351,7 @@ static void dumps_mariadb(void)
         if (!b->events[e].ends_txn || (e > 0 && !b->events[e].has_gtid)) {
             continue;
         }
-        gtid_set_add(have, &b->events[e].gtid);
+        UNIT_INT(gtid_set_add(have, &b->events[e].gtid), 0);
         buf_init(&set, 4096);
         buf_str(&set, "SET @slave_connect_state='");
         gtid_set_print_position(have, &set);

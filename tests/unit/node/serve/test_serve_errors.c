@@ -172,7 +172,7 @@ static void refuses_anonymous_transactions(void)
     struct gtid_set *have = gtid_set_new(FLAVOUR_MYSQL);
     node_begin(FLAVOUR_MYSQL);
     load("mysql-9.7-all-events", 11);
-    gtid_set_union(have, node.files[0]->state_before);
+    UNIT_INT(gtid_set_union(have, node.files[0]->state_before), 0);
     put_files(0, 1);
     node_serve();
     (void)client_open(&c);

@@ -148,7 +148,7 @@ static void next_command(struct client *c)
         return;
     }
     struct binlog_dump dump = {.server_id = 100 + c->index, .pos = 4, .file = "mysql-bin.000001"};
-    command_put_binlog_dump(c->wire, &dump);
+    UNIT_INT(command_put_binlog_dump(c->wire, &dump), 0);
     wire_seq_separate(c->wire, true);
     c->dumping = true;
     c->seq = 1;

@@ -123,7 +123,7 @@ static void trap_09_format_description_depends_on_the_start(void)
     client_close(&c);
     for (size_t e = 0; e < node.files[0]->n_events; e++) {
         if (node.files[0]->events[e].ends_txn) {
-            gtid_set_add(have, &node.files[0]->events[e].gtid);
+            UNIT_INT(gtid_set_add(have, &node.files[0]->events[e].gtid), 0);
             break;
         }
     }
@@ -185,14 +185,14 @@ static void trap_14_1236_is_for_what_is_permanent(void)
     begin_with(FLAVOUR_MYSQL, "mysql-9.7-all-events", 1, 0);
     for (size_t e = 0; e < node.files[0]->n_events; e++) {
         if (node.files[0]->events[e].ends_txn && node.files[0]->events[e].has_gtid) {
-            gtid_set_add(have, &node.files[0]->events[e].gtid);
+            UNIT_INT(gtid_set_add(have, &node.files[0]->events[e].gtid), 0);
         }
     }
     struct gtid ahead = node.files[0]->events[node.files[0]->n_events - 2].gtid;
     for (unsigned i = 0; i < 5; i++) {
         ahead.gno += 1000;
         ahead.flavour = FLAVOUR_MYSQL;
-        gtid_set_add(have, &ahead);
+        UNIT_INT(gtid_set_add(have, &ahead), 0);
     }
     (void)client_open(&c);
     replica_variables(&c);
@@ -291,7 +291,7 @@ static void trap_21_skipping_needs_a_heartbeat(void)
     uint64_t end = 0;
     for (size_t e = 0; e < node.files[0]->n_events; e++) {
         if (node.files[0]->events[e].ends_txn) {
-            gtid_set_add(have, &node.files[0]->events[e].gtid);
+            UNIT_INT(gtid_set_add(have, &node.files[0]->events[e].gtid), 0);
             end = node.files[0]->events[e].end;
         }
     }
@@ -368,7 +368,7 @@ static void trap_24_anonymous_transactions_and_auto_position(void)
     struct gtid_set *have = gtid_set_new(FLAVOUR_MYSQL);
     node_begin(FLAVOUR_MYSQL);
     load("mysql-9.7-all-events", 11);
-    gtid_set_union(have, node.files[0]->state_before);
+    UNIT_INT(gtid_set_union(have, node.files[0]->state_before), 0);
     put_files(0, 1);
     node_serve();
     WAIT_FOR(idle());

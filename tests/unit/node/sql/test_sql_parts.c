@@ -236,13 +236,13 @@ static void verdicts(void)
 
 static void memory_has_an_end(void)
 {
-    static struct budget budget;
+    static struct budget budget = {.connections_max = 100};
     struct budget_part one = {}, same = {}, other = {}, small = {}, third = {};
-    budget_log_in(&budget, &one, "a", 0);
-    budget_log_in(&budget, &same, "a", 0);
-    budget_log_in(&budget, &other, "b", 0);
-    budget_log_in(&budget, &small, "a", 0);
-    budget_log_in(&budget, &third, "c", 0);
+    UNIT_TRUE(budget_log_in(&budget, &one, "a", 0));
+    UNIT_TRUE(budget_log_in(&budget, &same, "a", 0));
+    UNIT_TRUE(budget_log_in(&budget, &other, "b", 0));
+    UNIT_TRUE(budget_log_in(&budget, &small, "a", 0));
+    UNIT_TRUE(budget_log_in(&budget, &third, "c", 0));
     UNIT_TRUE(budget_take(&budget, &one, BUDGET_EACH - 10));
     UNIT_TRUE(!budget_take(&budget, &same, BUDGET_SMALL + 1) && same.bytes == 0);
     UNIT_TRUE(budget_take(&budget, &small, BUDGET_SMALL));
@@ -250,7 +250,7 @@ static void memory_has_an_end(void)
     UNIT_TRUE(!budget_take(&budget, &third, BUDGET_SMALL + 1)); /* too much for all together */
     UNIT_TRUE(!budget_take(&budget, &other, BUDGET_EACH + 20)); /* too much for one account */
     UNIT_TRUE(budget_take(&budget, &one, 0) && budget_take(&budget, &same, BUDGET_SMALL + 1));
-    budget_log_in(&budget, &same, "b", 0);
+    UNIT_TRUE(budget_log_in(&budget, &same, "b", 0));
     UNIT_TRUE(budget_take(&budget, &one, BUDGET_EACH / 2));
     UNIT_TRUE(budget_take(&budget, &one, 0) && budget_take(&budget, &same, 0) &&
               budget_take(&budget, &other, 0) && budget_take(&budget, &small, 0));

@@ -339,17 +339,17 @@ static void send_a_refusal(void *arg)
 
 static void remove_itself(void *arg)
 {
-    core_remove(arg, core_id(arg));
+    (void)core_remove(arg, core_id(arg));
 }
 
 static void demote_itself(void *arg)
 {
-    core_assign(arg, core_id(arg), RAFT_STANDBY);
+    (void)core_assign(arg, core_id(arg), RAFT_STANDBY);
 }
 
 static void add_a_member(void *arg)
 {
-    core_add(arg, 4, "d:1");
+    (void)core_add(arg, 4, "d:1");
 }
 
 static void commit_a_change(void *arg)

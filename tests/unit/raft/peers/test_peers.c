@@ -114,7 +114,7 @@ static void report(struct env_timer *timer)
     struct buf b;
     env_timer_start(timer, ENV_S);
     frame(&b, MESSAGE_REPORT, 10);
-    peers_send(s->peers, 2, &b);
+    (void)peers_send(s->peers, 2, &b);
     buf_free(&b);
 }
 
