@@ -200,9 +200,10 @@ static int run_node(struct program *p)
     p->jobs = jobs_begin(p->env, &p->config, daemon_control(p->daemon));
     free_memory_begin(daemon_control(p->daemon));
     neighbours_begin(daemon_control(p->daemon), p->config_path);
-    env_uv_signal(p->env, SIGTERM, handle_end_signal, p);
-    env_uv_signal(p->env, SIGINT, handle_end_signal, p);
-    env_uv_signal(p->env, SIGHUP, handle_hangup, p);
+    /* Once the loop exists, libuv refuses only an invalid signal number. */
+    (void)env_uv_signal(p->env, SIGTERM, handle_end_signal, p);
+    (void)env_uv_signal(p->env, SIGINT, handle_end_signal, p);
+    (void)env_uv_signal(p->env, SIGHUP, handle_hangup, p);
     env_uv_run(p->env);
     env_uv_free(p->env);
     close(lock);

@@ -131,7 +131,7 @@ void cluster_answer(struct cluster *c, uint64_t to, uint64_t ticket, const struc
     }
     message_end(&b, 0);
     if (!c->closing) {
-        net_send_frame(c, to, &b);
+        (void)net_send_frame(c, to, &b); /* the asker has a timeout */
     }
 }
 

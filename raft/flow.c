@@ -142,7 +142,7 @@ static void run_send_frame(struct run *r, const struct raft_message *m, unsigned
         peers_hold(c->peers, r->id, &b, rest);
         env_timer_start(&r->hold, due - now);
     } else {
-        net_send_parts(c, r->id, &b, rest);
+        (void)net_send_parts(c, r->id, &b, rest); /* Raft tolerates lost messages */
         run_note_sending(r);
     }
 }

@@ -252,7 +252,7 @@ static void net_tell_formation(struct cluster *c, uint64_t id)
 {
     LOCAL_BUF(b, FRAME_MAX);
     formation_put(&c->formation, &b);
-    peers_send(c->peers, id, &b);
+    (void)peers_send(c->peers, id, &b);
 }
 
 static void net_tell_formation_to_all(struct cluster *c)
@@ -620,7 +620,7 @@ void net_send(void *owner, const struct raft_message *m)
     }
     LOCAL_BUF(b, FRAME_MAX);
     if (message_raft_put(&b, m, 0)) {
-        net_send_frame(c, m->server_id, &b);
+        (void)net_send_frame(c, m->server_id, &b); /* Raft tolerates lost messages */
     }
 }
 

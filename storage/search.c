@@ -134,7 +134,7 @@ int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct sea
         return rv;
     }
     const struct filelist *files = sub->fileset->files;
-    filelist_find(files, place->era, place->file, &at);
+    (void)filelist_find(files, place->era, place->file, &at); /* search_end has found it there */
     rv = filelist_search(files, at + 1, has_none, (void *)gtids, &at, em);
     if (rv && rv != E_NOTFOUND) {
         return rv;
@@ -339,7 +339,7 @@ static bool find_stretch(const struct filelist *files, size_t *first, size_t *en
     }
     if (*end) {
         filelist_get(files, *end - 1, &file);
-        filelist_find_era(files, file.era, &found);
+        (void)filelist_find_era(files, file.era, &found); /* `file` is in that era */
         *first = found > *first ? found : *first;
     }
     return *end < at;
@@ -349,7 +349,7 @@ static int search_eras(struct time_search *s, struct search_place *result)
 {
     size_t first = 0, end;
     uint64_t newest_size = result->offset;
-    filelist_find(s->files, result->era, result->file, &end);
+    (void)filelist_find(s->files, result->era, result->file, &end); /* it is the newest file */
     end++;
     /* One era that is too old does not end the search: it may have nothing but old transactions of
      * its own, from the time when its source was a replica. */

@@ -82,8 +82,8 @@ static bool build_trust(struct control *control, const void *what, struct reply 
             "MariaDB servers have no pinned keys; to verify them, set the source's ssl_mode and ssl_ca");
     }
     if (key->tls[0] || key->rsa[0]) { /* the other kind of key stays pinned */
-        server_key_set(&old.pin, key->tls);
-        server_key_set(&old.pin, key->rsa);
+        (void)server_key_set(&old.pin, key->tls);
+        (void)server_key_set(&old.pin, key->rsa);
         *key = old.pin;
     }
     entry_put_record(entry, &record);

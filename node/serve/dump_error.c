@@ -151,7 +151,7 @@ void dump_fail_purged(struct dump *d)
     missing = missing ? missing : gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_BUF(have, DUMP_ARTIFICIAL_MAX);
     LOCAL_BUF(lacking, DUMP_ARTIFICIAL_MAX);
-    gtid_set_subtract(missing, d->have);
+    (void)gtid_set_subtract(missing, d->have); /* both are MySQL sets */
     gtid_set_print(d->have, &have);
     gtid_set_print(missing, &lacking);
     fail_with_text(d, PLACE_NONE, MSG_SOURCE_HAS_PURGED, buf_cstr(&have), buf_cstr(&lacking));

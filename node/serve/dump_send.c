@@ -165,7 +165,7 @@ void dump_take_skipped(struct dump *d, const char *file, uint64_t end)
  * state. */
 static void put_skipped_gtid_list(struct dump *d)
 {
-    gtid_set_union(d->state, d->have);
+    (void)gtid_set_union(d->state, d->have);
     buf_reset(&d->scratch);
     event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->state, 0, d->skipped_end);
     put_built_event(d);

@@ -101,7 +101,7 @@ void session_end(struct session *s)
         return;
     }
     session_enter(s, SESSION_OVER);
-    budget_take(&s->worker->anchor->budget, &s->memory, 0);
+    (void)budget_take(&s->worker->anchor->budget, &s->memory, 0); /* less is always accepted */
     budget_log_out(&s->worker->anchor->budget, &s->memory);
     if (s->dump) {
         dump_close(s->dump);

@@ -42,7 +42,7 @@ static void source_note_login(struct source *s)
     const struct client_auth_result *r = client_auth_result(s->link.auth);
     const struct tls *tls = wire_tls(s->link.wire);
     struct compress_choice asked = {.kind = COMPRESS_NONE};
-    compress_parse(s->settings.compression, &asked);
+    (void)compress_parse(s->settings.compression, &asked); /* the link has parsed it before */
     env_log(s->loop, ENV_INFO,
             "source: connected source=%s version=%s auth=%s tls=%s cipher=%s compression=%s",
             s->status.address, r->version, auth_plugin_name(r->plugin),

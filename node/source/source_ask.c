@@ -378,7 +378,7 @@ static void take_current_file(struct source *s, const char *name)
     snprintf(peer->current_file, sizeof peer->current_file, "%s", name);
     snprintf(peer->end_file, sizeof peer->end_file, "%s", name);
     peer->end_position = EVENT_MAGIC_SIZE + 1;
-    source_name_after(s->torn_file, peer->next_file);
+    (void)source_name_after(s->torn_file, peer->next_file);
 }
 
 static void take_fact(struct source *s, enum source_fact fact)

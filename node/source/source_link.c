@@ -208,7 +208,7 @@ bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
         s->backoff_ms = UNREACHABLE_MAX_MS;
     }
     if (!streamed) { /* a source that we were following is tried again before the other addresses */
-        source_next_candidate(s, &full_round);
+        (void)source_next_candidate(s, &full_round); /* without one, the address stays */
     }
     retry_after_delay(s, full_round);
     /* The refusal of another address has a remedy, which a dead server's error would hide. */

@@ -269,7 +269,8 @@ struct sql_vars *sql_vars_copy(const struct sql_vars *vars)
 {
     struct sql_vars *copy = sql_vars_new();
     for (size_t i = 0; i < vars->n; i++) {
-        sql_vars_set(copy, vars->vars[i].name, vars->vars[i].value);
+        /* This cannot fail: the variables of a session have the default limit. */
+        (void)sql_vars_set(copy, vars->vars[i].name, vars->vars[i].value);
     }
     return copy;
 }

@@ -189,7 +189,7 @@ static void read_alter_table(struct statement *s)
     struct query_lex table = s->lex;
     take(s, ".");
     if (read_name(s, name) && take(s, ".")) {
-        read_name(s, name);
+        (void)read_name(s, name); /* this only skips the name */
     }
     bool is_harmless = true;
     do {

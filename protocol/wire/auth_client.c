@@ -248,7 +248,7 @@ static int on_greeting(struct client_auth *a, struct wire *w, const struct packe
                      a->opts.tls ? "TLS is required, but the server does not offer it"
                                  : "TLS is required, but no TLS context was given");
     } else if (want & CAP_SSL) {
-        server_key_set(&a->result.key, FINGERPRINT_NO_TLS);
+        (void)server_key_set(&a->result.key, FINGERPRINT_NO_TLS);
     }
     return rc ? rc : put_response(a, w, em);
 }

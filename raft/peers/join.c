@@ -109,7 +109,7 @@ bool join_add_address(char (*list)[MESSAGE_ADDRESS_SIZE], size_t *n, size_t max,
 
 void join_also(struct join *j, const char *address)
 {
-    join_add_address(j->addresses, &j->n, JOIN_ADDRESSES_MAX, address);
+    (void)join_add_address(j->addresses, &j->n, JOIN_ADDRESSES_MAX, address);
 }
 
 /* Learns the members' addresses from the answer, and asks the leader next. False: the leader has

@@ -283,9 +283,10 @@ static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
     return is_put;
 }
 
-static bool conn_write(struct conn *c, struct buf *frames)
+/* If the frames are lost, the connection ends or a timeout expires. */
+static void conn_write(struct conn *c, struct buf *frames)
 {
-    return conn_write_parts(c, frames, (struct span){});
+    (void)conn_write_parts(c, frames, (struct span){});
 }
 
 static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)

@@ -291,7 +291,7 @@ static int wal_scan_header(struct log_scan *s, struct errmsg *em)
     struct wal_header header;
     if (!wal_header_get(s->bytes, s->n, &header) || header.epoch != s->segment.epoch) {
         wal_note_damage(s, "%s: the segment's header is damaged", s->path);
-        wal_skip_to_write(s, 0);
+        (void)wal_skip_to_write(s, 0); /* the damage has been noted */
         return 0;
     }
     if (header.version > WAL_VERSION) {

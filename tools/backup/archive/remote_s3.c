@@ -495,7 +495,8 @@ static int s3_list(struct remote *r, const struct remote_listing *asked, struct 
         if (rv) {
             return rv;
         }
-        s3_read_page((struct span){page.data, page.len}, s3_list_key, &listing, next);
+        /* The page is valid, because s3_list_once has checked it. */
+        (void)s3_read_page((struct span){page.data, page.len}, s3_list_key, &listing, next);
         if (next[0] && strcmp(next, token) == 0) {
             return err_set(em, E_IO, "the service sent the same page again");
         }

@@ -85,9 +85,9 @@ void s3_read_error(struct span xml, struct s3_error *error)
 {
     char text[sizeof error->message];
     struct cur c = cur_of(xml.data, xml.len);
-    xml_text(c, "Code", text, sizeof text);
+    (void)xml_text(c, "Code", text, sizeof text); /* a missing element gives "" */
     text_copy(error->code, sizeof error->code, text, strlen(text), true);
-    xml_text(c, "Message", text, sizeof text);
+    (void)xml_text(c, "Message", text, sizeof text);
     text_copy(error->message, sizeof error->message, text, strlen(text), true);
 }
 

@@ -117,7 +117,7 @@ static int staging_cancel_clone(void *arg)
     while (server_ask(r, &s, "KILL %s", w->session_id)) { /* fails when the session is gone */
         clock_nap();
     }
-    scratch_remove_tree(dirname(path), w->c->local.user);
+    (void)scratch_remove_tree(dirname(path), w->c->local.user);
     return 0;
 }
 
@@ -216,7 +216,7 @@ static bool staging_clone(struct creation *c, const char *dir)
             return run_ok(c->r);
         }
         run_recover(c->r, attempt, "retrying");
-        scratch_remove_tree(dir, c->local.user);
+        (void)scratch_remove_tree(dir, c->local.user); /* otherwise the next attempt fails */
     }
 }
 

@@ -121,7 +121,7 @@ void backup_install(struct run *r, const char *dir, const struct token *token,
     if (!install_check_directory(r, dir)) {
         return;
     }
-    backup_host_load(dir, &host);
+    (void)backup_host_load(dir, &host); /* the first installation finds nothing */
     if (token) {
         install_enrol(r, dir, token, is_spare ? 0 : install_find_server_id(r, host.server_config));
     }

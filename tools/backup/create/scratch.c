@@ -190,7 +190,7 @@ static void scratch_sweep(const char *parent, struct owner owner, struct owner k
         LOCAL_STR(path) = mem_printf("%s/%s", parent, entry->d_name);
         int lock = scratch_is_name(entry->d_name) ? scratch_lock(path, owner, keeper) : -1;
         if (lock >= 0) {
-            scratch_delete(path, owner, keeper);
+            (void)scratch_delete(path, owner, keeper); /* the next sweep tries again */
             close(lock);
         }
     }
@@ -259,7 +259,7 @@ static bool scratch_create(struct scratch *s, const char *parent, struct owner k
             return true;
         }
         int failure = errno;
-        scratch_delete(s->path, s->owner, keeper);
+        (void)scratch_delete(s->path, s->owner, keeper);
         errno = failure;
     }
     return false;

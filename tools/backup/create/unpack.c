@@ -109,7 +109,7 @@ void unpack_free(struct unpacked *u)
     unpack_discard(u);
     if (u->lease) {
         u->lease->user->tick = nullptr;
-        run_end(&u->lease->cluster, nullptr);
+        (void)run_end(&u->lease->cluster, nullptr);
         mem_free(u->lease);
         u->lease = nullptr;
     }

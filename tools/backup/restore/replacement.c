@@ -16,7 +16,8 @@
 static bool replacement_make_room(struct run *r, const struct local_server *s, const char *into)
 {
     LOCAL_STR(parent) = server_config_path(s->dir, SWAP_DIR, "");
-    scratch_remove_tree(into, s->user); /* left by an interrupted run, and stale by now */
+    /* An interrupted run may have left stale data. If any stays, the restore refuses to begin. */
+    (void)scratch_remove_tree(into, s->user);
     AS_OWNER(s->user);
     return !mkdir(parent, 0700) || errno == EEXIST ||
            run_fail(r, ERROR_file_error, "cannot create %s: %s", parent, strerror(errno));
@@ -53,6 +54,6 @@ bool replacement_restore(struct run *r, const struct local_server *s, const char
                                                      .server_id = replacement_server_id(r, s)});
     r->failure = restore.failure;
     run_recover(&restore, attempt, nullptr);
-    run_end(&restore, &unused);
+    (void)run_end(&restore, &unused);
     return run_ok(r);
 }

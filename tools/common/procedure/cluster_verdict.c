@@ -47,7 +47,7 @@ enum cluster_verdict cluster_verdict_print(struct run *r)
     bool may_change;
     enum cluster_verdict word;
     struct attempt attempt = run_attempt(r);
-    run_try(r, "CHECK REPLICATION SOURCE");
+    (void)run_try(r, "CHECK REPLICATION SOURCE"); /* it only makes the verdict come sooner */
     while ((word = cluster_verdict_ask(r, &may_change)) == CLUSTER_VERDICT_UNPROTECTED &&
            may_change && run_ok(r) && clock_seconds() < end) {
         clock_nap();

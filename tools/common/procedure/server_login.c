@@ -83,7 +83,7 @@ static bool login_has_alarm(struct run *r, const char *name)
 /* Has an administrator named this server before, for example with `source manage`? */
 static bool login_is_known(struct run *r, const char *name)
 {
-    run_try(r, "SHOW SERVERS");
+    (void)run_try(r, "SHOW SERVERS"); /* without an answer, the operator is asked */
     for (size_t i = 0; i < r->rows.nrows; i++) {
         if (!strcmp(rows_text(&r->rows, i, SERVER_Address), name)) {
             return true;
@@ -232,8 +232,9 @@ static bool login_read_policy(struct run *r, struct login_target *t)
     t->is_known = value_is_yes(rows_text(&policy, 0, LOGIN_Known));
     t->trust.rule = value_is_yes(rows_text(&policy, 0, LOGIN_Uses_pins)) ? TRUST_PINNED
                                                                          : TRUST_NO_KEY;
-    server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Tls_key));
-    server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Rsa_key));
+    /* A key that is not pinned is "", and leaves its field as it is. */
+    (void)server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Tls_key));
+    (void)server_key_set(&t->trust.pin, rows_text(&policy, 0, LOGIN_Rsa_key));
     if (tls_mode_parse(rows_text(&policy, 0, LOGIN_Ssl_mode), &t->tls_mode)) {
         t->tls_mode = TLS_PREFERRED;
     }

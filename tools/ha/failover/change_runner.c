@@ -476,7 +476,7 @@ void change_runner_abandon(struct run *r)
              r->change.number, r->change.runner);
     if (r->change.has_step && !r->options.dry_run) {
         struct cleanup cleanup = run_cleanup_begin(r);
-        run_try(r, sql);
+        (void)run_try(r, sql); /* otherwise its silence tells the cluster */
         run_cleanup_end(r, &cleanup);
     }
     r->change.has_step = r->must_finish = false;

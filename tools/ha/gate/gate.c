@@ -122,7 +122,7 @@ static bool gate_try_rewind(struct gate *g)
     }
     run_recover(&rewind, attempt, nullptr);
     LOCAL_BUF(unused, RUN_TEXT_MAX);
-    run_end(&rewind, &unused);
+    (void)run_end(&rewind, &unused);
     return decided;
 }
 
@@ -257,7 +257,8 @@ static bool gate_decide_after_loss(struct gate *g)
     g->recorded_at = g->recorded_at > 0 ? g->recorded_at : clock_seconds();
     LOCAL_STR(obstacle) = gate_judge_loss(g, &state, &facts);
     enum recovery_action action = decide_recovery(&facts);
-    ask_tell_durability(g->asker, &state, state.durability, obstacle);
+    /* The note only explains the wait in holdfast status. */
+    (void)ask_tell_durability(g->asker, &state, state.durability, obstacle);
     if (action == RECOVERY_WAITS) {
         return gate_wait_after_loss(g, "a candidate to take over", obstacle);
     }

@@ -63,7 +63,7 @@ static void guard_obey(struct asker *a, const struct local_server *s, const stru
     local_strict_set(a->r, s, state->strict_gtids);
     local_armed_set(a->r, s, state->keeps_barrier);
     if (!state->gate) {
-        ask_alter(a, "GATE ON");
+        (void)ask_alter(a, "GATE ON"); /* the next look tries again */
     }
     if ((state->role == SERVER_SOURCE || state->role == SERVER_REPLICA) &&
         local_marker_read(s) != MARKER_NONE) {

@@ -162,7 +162,7 @@ static int relax_work(void *arg)
     relax_take_step(a, step->s, step->server, step->may_relax);
     const char *note = run_ok(r) ? "" : r->failure.text;
     if (ask_state(a, &known)) {
-        ask_tell_durability(a, &known, relax_state(step->s, step->server->pid, &known), note);
+        (void)ask_tell_durability(a, &known, relax_state(step->s, step->server->pid, &known), note);
     }
     if (note[0] && (!known.note[0] || strncmp(note, known.note, strlen(known.note)) != 0)) {
         report_warn("%s", note);

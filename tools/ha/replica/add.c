@@ -255,7 +255,7 @@ static void add_copy_backup(struct copy *c, const struct add_options *options,
         server_claim(r, s, false);
     }
     if (!run_ok(r) && !r->options.dry_run) {
-        scratch_remove_tree(restored, local->user);
+        (void)scratch_remove_tree(restored, local->user); /* the run has failed already */
     }
 }
 

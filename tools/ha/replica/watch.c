@@ -192,7 +192,7 @@ static void watched_report(struct watched *w, struct attempt attempt, enum repli
     if (state != REPLICATION_UNREACHABLE && s->conn) {
         sql_literal(&sql, " AT ", conn_ip(s->conn));
     }
-    run_try(r, buf_cstr(&sql));
+    (void)run_try(r, buf_cstr(&sql)); /* the next look reports again */
 }
 
 static void watched_move(struct watched *w)

@@ -71,7 +71,7 @@ static void release_name_replicas(struct run *r)
 {
     LOCAL_BUF(names, RUN_TEXT_MAX);
     unsigned n = 0;
-    run_try(r, "SHOW CLUSTER REPLICAS");
+    (void)run_try(r, "SHOW CLUSTER REPLICAS"); /* it is only for a warning */
     for (size_t i = 0; i < r->rows.nrows; i++) {
         const char *address = rows_text(&r->rows, i, REPLICA_Address);
         /* the port from which the replica connects; left out, because nobody can log in there */

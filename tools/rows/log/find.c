@@ -378,7 +378,7 @@ static void say_nothing_found(const struct search *s)
 static void warn_unless_current(struct search *s)
 {
     struct run *r = s->r;
-    run_try(r, "SHOW CLUSTER STATUS LIKE 'Holdfast_source_phase'");
+    (void)run_try(r, "SHOW CLUSTER STATUS LIKE 'Holdfast_source_phase'");
     const char *phase = rows_find(&r->rows, "Holdfast_", "source_phase");
     if (phase && strcmp(phase, SOURCE_PHASE_NAMES[SOURCE_STREAMING]) != 0) {
         report_warn(

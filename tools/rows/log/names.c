@@ -133,7 +133,8 @@ static bool add_place(struct run *r, struct txn_names *names, const char *word)
         LOCAL_BUF(sql, RUN_TEXT_MAX);
         sql_literal(&sql, "SHOW BINLOG START IN ", text);
         run_sql(r, "%s FROM 4", buf_cstr(&sql));
-        read_number(rows_text(&r->rows, 0, START_Era), &range.counter);
+        /* This fails only if the run has failed. */
+        (void)read_number(rows_text(&r->rows, 0, START_Era), &range.counter);
     }
     range.last = range.first;
     range.file = mem_str(slash ? slash + 1 : text);
