@@ -519,6 +519,26 @@ static void an_old_source_is_told_how_to_rejoin(void)
 
 /* The password for the server comes from the first line of a file, else from the environment, else
  * the program asks for it. With --db-ssl-ca the connection is encrypted. */
+/* One answer would tell that only an alarm names the host, the other that its key is pinned. */
+static void a_lost_answer_lets_no_password_out(void)
+{
+    static const char *const lost[] = {"SHOW ALARMS", "SHOW LOCAL SERVERS"};
+    for (size_t i = 0; i < 2; i++) {
+        const struct fake_answer answers[] = {{lost[i], "CLOSE"},
+                                              {"SHOW LOGIN POLICY", "Known\tUses_pins\nno\tyes"}};
+        struct fake_node cluster, server;
+        fake_node_start(&cluster, answers, 2, false, nullptr);
+        fake_node_start(&server, &(struct fake_answer){"", "OK"}, 1, true, nullptr);
+        LOCAL_STR(target) = mem_printf("127.0.0.1:%u", server.port);
+        struct ran r = cli_run("secret\n", "-S", cluster.socket, "check", target, "--db-user=ops",
+                               nullptr);
+        EXPECT(r, 3, "", "the server closed the connection");
+        cli_expect_log(&server, "");
+        fake_node_stop(&server);
+        fake_node_stop(&cluster);
+    }
+}
+
 static void the_account_on_the_server_has_a_password(void)
 {
     static const struct fake_answer answers[] = {
@@ -753,6 +773,7 @@ UNIT_MAIN("cli_more", UNIT_TEST(lost_connections_are_3), UNIT_TEST(network_login
           UNIT_TEST(what_the_node_does_not_report_is_an_error),
           UNIT_TEST(numbers_decide_and_not_words), UNIT_TEST(what_a_server_lacks_is_brought),
           UNIT_TEST(several_servers_are_ranked), UNIT_TEST(an_old_source_is_told_how_to_rejoin),
+          UNIT_TEST(a_lost_answer_lets_no_password_out),
           UNIT_TEST(the_account_on_the_server_has_a_password),
           UNIT_TEST(a_history_is_put_away_under_a_name),
           UNIT_TEST(a_purge_names_a_file_and_its_era), UNIT_TEST(member_remove_names_its_replicas),

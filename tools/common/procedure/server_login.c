@@ -67,9 +67,20 @@ static bool login_read_address(struct run *r, const char *option, const char *te
     return run_ok(r);
 }
 
+/* For a check that protects the password. If the node refuses the statement, there are no rows. A
+ * lost answer fails the run, because it must not count as "nothing was found". */
+static bool login_ask_node(struct run *r, const char *sql, struct result *rows)
+{
+    int rv = node_try(r->node, sql, rows);
+    if (rv == OUTCOME_UNREACHABLE) { /* another node of -h may answer */
+        rv = node_try(r->node, sql, rows);
+    }
+    return rv != OUTCOME_UNREACHABLE || run_fail_node(r, rv);
+}
+
 static bool login_has_alarm(struct run *r, const char *name)
 {
-    run_try(r, "SHOW ALARMS");
+    login_ask_node(r, "SHOW ALARMS", &r->rows);
     for (size_t i = 0; i < r->rows.nrows; i++) {
         if (problem_kind_find(rows_text(&r->rows, i, ALARM_Kind)) ==
                 &PROBLEM_KIND_ROWS[PROBLEM_errant_replica] &&
@@ -254,7 +265,7 @@ static void login_take_pin_of_alias(struct run *r, struct login_target *t,
         t->trust.pin.rsa[0] || t->is_known) {
         return;
     }
-    (void)node_try(r->node, "SHOW LOCAL SERVERS", &servers);
+    login_ask_node(r, "SHOW LOCAL SERVERS", &servers);
     for (size_t i = 0; i < servers.nrows; i++) {
         struct login_target known = {.is_known = true};
         struct env_addr other;
