@@ -130,6 +130,23 @@ static void a_rewind_without_an_answer_is_not_a_refusal(void)
     fake_node_stop(&node);
 }
 
+static void an_override_warns_if_the_cluster_has_not_heard_of_it(void)
+{
+    static const char *const replies[] = {"OK", "CLOSE"};
+    for (size_t i = 0; i < 2; i++) {
+        const struct fake_answer answers[] = {ROLE("source"), {"ALTER BARRIER", replies[i]}};
+        struct fake_node node;
+        fake_node_start(&node, answers, sizeof answers / sizeof *answers, false, nullptr);
+        make_server("aria_log_control", "server-id = 7");
+        struct ran r = cli_run("", "-S", node.socket, "gate", "override", "--server-config", config,
+                               "--writable", "--accept-data-loss", "a test", nullptr);
+        UNIT_INT(r.status, 0);
+        UNIT_INT(strstr(buf_cstr(&r.err), "cannot tell the cluster") != nullptr, i == 1);
+        cli_ran_free(&r);
+        fake_node_stop(&node);
+    }
+}
+
 static void persisted_variables_beat_the_command_line_which_beats_the_file(void)
 {
     START(node, ROLE("unmanaged"));
@@ -202,6 +219,7 @@ static void a_marker_counts_only_for_its_server(void)
 UNIT_MAIN("cli_gate", UNIT_TEST(the_binlog_tells_the_server_id_and_a_crash),
           UNIT_TEST(a_replaced_source_that_has_replicated_is_not_rewound),
           UNIT_TEST(a_rewind_without_an_answer_is_not_a_refusal),
+          UNIT_TEST(an_override_warns_if_the_cluster_has_not_heard_of_it),
           UNIT_TEST(persisted_variables_beat_the_command_line_which_beats_the_file),
           UNIT_TEST(the_users_init_file_is_kept), UNIT_TEST(a_directory_without_data_is_refused),
           UNIT_TEST(a_marker_counts_only_for_its_server))

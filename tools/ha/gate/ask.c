@@ -212,8 +212,10 @@ void ask_report_override(struct asker *a, bool has_majority)
 {
     LOCAL_RESULT(answer);
     LOCAL_STR(sql) = mem_printf("ALTER BARRIER %" PRIu32 " RELEASE", a->server_id);
-    if (has_majority) {
-        ask_send(a, sql, &answer);
+    if (has_majority && !ask_send(a, sql, &answer)) {
+        report_warn(
+            "cannot tell the cluster of the override: %s\nUntil the guard has done so, an automatic failover could lose commits.",
+            a->error);
     }
     for (size_t i = 0; !has_majority && i < a->n; i++) {
         if (ask_send(a, "ALTER NODE SOURCE RELEASED", &answer)) {
