@@ -126,7 +126,9 @@ void backup_host_renew_nodes(struct node *node)
         strcmp(buf_cstr(&list), buf_cstr(&next)) != 0 &&
         node_list_addresses(buf_cstr(&next), addrs)) {
         node->naddrs = node_list_addresses(buf_cstr(&next), node->addrs);
-        (void)file_replace_as_is(node->tls.ca, &next, 0600);
+        if (!file_replace_as_is(node->tls.ca, &next, 0600)) {
+            report_warn("cannot update the list of nodes in %s: %s", node->tls.ca, strerror(errno));
+        }
     }
     struct errmsg em;
     if (node->conn && host_password_renew(node, &em) < 0) {
@@ -147,8 +149,10 @@ void backup_host_renew_keys(const char *dir, struct node *node)
     size_t before = keys.n;
     (void)keyring_follow(&keys, rows_text(&rows, 0, ARCHIVE_KEY_Links));
     keyring_print(&keys, &text);
-    if (keys.n > before && !text.err) {
-        (void)file_replace_as_is(path, &text, 0600);
+    if (keys.n > before && !text.err && !file_replace_as_is(path, &text, 0600)) {
+        report_warn(
+            "cannot add the archive's new key to %s: %s. A restore without the cluster needs it",
+            path, strerror(errno));
     }
 }
 
