@@ -19,10 +19,12 @@
 #include "tools/common/client/input.h"
 #include "tools/ha/gate/local_barrier.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 
 enum {
@@ -118,8 +120,9 @@ static int feeder_take_message(struct feeder *f, struct conn *conn, const struct
         volumes_report(f->volumes, &answer.report);
     }
     pthread_mutex_unlock(&f->lock);
-    if (must_kill) {
-        (void)syscall(SYS_pidfd_send_signal, f->server->fd, SIGKILL, nullptr, 0);
+    if (must_kill && syscall(SYS_pidfd_send_signal, f->server->fd, SIGKILL, nullptr, 0)) {
+        report_warn("cannot kill the server, which is not the source: %s", strerror(errno));
+    } else if (must_kill) {
         report_warn("killed the server: it is not the source, and its barrier held a commit");
     }
     return reports ? conn_feed_send(conn, &answer, em) : 0;
