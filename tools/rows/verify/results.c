@@ -139,7 +139,9 @@ bool recording_begin(struct recording *rec, bool may_resume)
     if (!run_ok(r)) {
         return false;
     }
-    random_hex(owner, 8);
+    if (random_hex(owner, 8)) {
+        return run_fail(r, ERROR_system_error, "cannot begin a pass without random numbers");
+    }
     server_look_at_replication(r, rec->replica);
     rec->pass = (struct stored_pass){
         .owner = strtoull(owner, nullptr, 16) | 1,
