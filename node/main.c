@@ -128,9 +128,8 @@ static void reload(struct program *p)
     }
 }
 
-static void handle_hangup(void *arg, int signum)
+static void handle_hangup(void *arg, int)
 {
-    (void)signum;
     notify_reloading();
     reload(arg);
     notify_reloaded();

@@ -71,9 +71,8 @@ static void end_counting(void)
     }
 }
 
-static void neighbours_counted(struct env_msg *msg)
+static void neighbours_counted(struct env_msg *)
 {
-    (void)msg;
     end_counting();
 }
 

@@ -193,9 +193,8 @@ static void succession_ask_for_reports(struct cluster *c)
 /* ---- the leader's disk hangs ---- */
 
 static bool has_overtaken(const struct cluster *c, const struct successor *s,
-                          const struct cluster_speed *own)
+                          const struct cluster_speed *)
 {
-    (void)own;
     return s->matched > core_stored(c->core);
 }
 
@@ -287,10 +286,9 @@ static bool costs_less(const struct cluster_speed *other, const struct cluster_s
     return other->commit_us && cluster_is_clearly_faster(other->commit_us, own->commit_us);
 }
 
-static bool is_faster(const struct cluster *c, const struct successor *s,
+static bool is_faster(const struct cluster *, const struct successor *s,
                       const struct cluster_speed *own)
 {
-    (void)c;
     return !s->drained && !s->is_avoided && costs_less(s->speed, own);
 }
 
@@ -366,10 +364,9 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
 /* ---- this node is drained ---- */
 
 /* A voter that does not reach the source would stop commits, unless they have stopped already. */
-static bool can_relieve(const struct cluster *c, const struct successor *s,
+static bool can_relieve(const struct cluster *, const struct successor *s,
                         const struct cluster_speed *own)
 {
-    (void)c;
     return s->fit && !s->drained && (s->speed->commit_us || own->silent_ms >= SOURCE_ASK_MS);
 }
 

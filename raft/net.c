@@ -321,11 +321,10 @@ static void net_on_formation(struct cluster *c, uint64_t from, struct cur *body)
 
 /* Once the cluster is formed, a node that answers at a member's address must be one that we would
  * admit. */
-static bool net_check_welcome(void *owner, uint64_t id, const struct message_hello *h,
+static bool net_check_welcome(void *owner, uint64_t, const struct message_hello *h,
                               struct message_refusal *why)
 {
     struct cluster *c = owner;
-    (void)id;
     return !net_is_formed(c) || net_is_known_member(c, h, why);
 }
 
@@ -340,10 +339,9 @@ static void net_on_peer_up(void *owner, uint64_t id)
     }
 }
 
-static void net_on_refusal(void *owner, uint64_t id, const struct message_refusal *why)
+static void net_on_refusal(void *owner, uint64_t, const struct message_refusal *why)
 {
     struct cluster *c = owner;
-    (void)id;
     switch (why->why) {
     /* The refusing node knows that our removal is committed (raft/members/admit.c), so the removal
      * is final. */

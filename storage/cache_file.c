@@ -258,9 +258,8 @@ int cache_file_read_index(struct env_file *handle, struct buf *index, struct err
 
 /* ---- the file ---- */
 
-static int cache_size(struct env_file *handle, uint64_t *size, struct errmsg *em)
+static int cache_size(struct env_file *handle, uint64_t *size, struct errmsg *)
 {
-    (void)em;
     *size = cache_file_of(handle)->size;
     return 0;
 }

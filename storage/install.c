@@ -72,10 +72,8 @@ static int each_era(const struct install_context *p,
 
 /* ---- the mark ---- */
 
-static int sync_era(const struct install_context *p, uint64_t era, const char *dir,
-                    struct errmsg *em)
+static int sync_era(const struct install_context *p, uint64_t, const char *dir, struct errmsg *em)
 {
-    (void)era;
     return env_sync_dir(p->env, dir, em);
 }
 

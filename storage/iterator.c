@@ -377,10 +377,8 @@ int iterator_find_position(struct iterator *r, uint64_t position, struct errmsg 
     return iterator_search_index(r, position, FLAVOUR_NONE, nullptr, nullptr, em);
 }
 
-static bool any_passes(void *arg, const struct gtid_set *state)
+static bool any_passes(void *, const struct gtid_set *)
 {
-    (void)arg;
-    (void)state;
     return true;
 }
 

@@ -225,10 +225,9 @@ void old_secrets_put_removal(const struct control *control, struct buf *entry)
 /* What ALTER OLD SECRETS adds to the list. */
 enum marking { MARK_ALL, MARK_ACCOUNTS, MARK_NOTHING, MARKINGS };
 
-static bool build_old_secrets(struct control *control, const void *what, struct reply *reply,
+static bool build_old_secrets(struct control *control, const void *what, struct reply *,
                               struct buf *entry)
 {
-    (void)reply;
     enum marking marking = *(const enum marking *)what;
     struct record_old_secrets before = marks_open(control);
     struct record r = {.kind = RECORD_OLD_SECRETS,

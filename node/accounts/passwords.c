@@ -179,7 +179,7 @@ static void put_old_record(const struct control *control, struct buf *entry)
 }
 
 /* A source change owns the source's settings, so those come last. */
-static bool build_upkeep(struct control *control, const void *what, struct reply *reply,
+static bool build_upkeep(struct control *control, const void *, struct reply *reply,
                          struct buf *entry)
 {
     const struct state *state = cluster_state(control->cluster);
@@ -187,7 +187,6 @@ static bool build_upkeep(struct control *control, const void *what, struct reply
     struct source_settings source = state->source;
     struct entry_user *users = mem_array(AT_ONCE, sizeof *users);
     size_t n = 0;
-    (void)what;
     for (size_t i = 0; i < state->n_users && n < AT_ONCE; i++) {
         if (account_is_old(&state->users[i], key)) {
             users[n++].account = state->users[i];

@@ -126,10 +126,9 @@ static void get_timestamp(const struct sql_call *call, struct buf *out)
                (unsigned long long)(wall % 1000000));
 }
 
-static void get_hostname(const struct sql_call *call, struct buf *out)
+static void get_hostname(const struct sql_call *, struct buf *out)
 {
     char name[256] = "";
-    (void)call;
     if (gethostname(name, sizeof name - 1)) {
         name[0] = '\0';
     }

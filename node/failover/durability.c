@@ -243,13 +243,12 @@ void sql_show_durability(struct sql_call *call)
 
 /* Runs in the queue of changes, so that the answer includes a relaxation that was already admitted.
  */
-static bool durability_build_hold(struct control *control, const void *what, struct reply *reply,
-                                  struct buf *entry)
+static bool durability_build_hold(struct control *control, const void *, struct reply *reply,
+                                  struct buf *)
 {
     const struct state *state = cluster_state(control->cluster);
     struct durability_watch *w = &control->failover->durability;
     struct table *table = table_for(ANSWER_HOLD);
-    (void)what, (void)entry;
     w->held_server = servers_source_id(state);
     w->held_until = env_now(control->loop) + HOLD_S * ENV_S;
     TABLE_ROW(table, SYNC_STATE_NAMES[servers_durability(state, w->held_server).state]);

@@ -87,10 +87,9 @@ static bool fallback_put_entry(const struct failover *f, struct buf *entry)
 
 /* Runs in the queue of changes, so that it follows neither the beginning of a source change nor a
  * mode that an operator has just set. */
-static bool fallback_build(struct control *control, const void *what, struct reply *reply,
+static bool fallback_build(struct control *control, const void *, struct reply *reply,
                            struct buf *entry)
 {
-    (void)what;
     reply_ok(reply);
     return fallback_put_entry(control->failover, entry);
 }

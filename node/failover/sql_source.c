@@ -220,10 +220,8 @@ static bool option_start(struct sql_call *call, const char *option, struct sourc
 
 /* Accepts MASTER_AUTO_POSITION and the like without effect: the link always continues where our
  * files end. */
-static bool option_ignored(struct sql_call *call, const char *option, struct source_request *change)
+static bool option_ignored(struct sql_call *call, const char *, struct source_request *)
 {
-    (void)option;
-    (void)change;
     enum sql_token_kind kind = sql_peek(call)->kind;
     if (kind != TOKEN_NUMBER && kind != TOKEN_STRING && kind != TOKEN_WORD) {
         return sql_syntax(call);

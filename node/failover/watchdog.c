@@ -417,9 +417,8 @@ const char *watchdog_doubt(const struct failover *f)
                : nullptr;
 }
 
-static void reports_were_sent(void *failover)
+static void reports_were_sent(void *)
 {
-    (void)failover;
 }
 
 static const char *past_cause(const struct failover *f, enum source_change_kind kind,

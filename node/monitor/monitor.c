@@ -89,10 +89,9 @@ static void monitor_drop_client(struct monitor *m)
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_SENT, "the source does not answer");
 }
 
-static void monitor_registered(void *owner, int status, const struct result *r)
+static void monitor_registered(void *owner, int status, const struct result *)
 {
     struct monitor *m = owner;
-    (void)r;
     if (status) {
         env_log(
             m->loop, ENV_INFO,
@@ -107,14 +106,12 @@ static void monitor_registered(void *owner, int status, const struct result *r)
 
 /* Registers as a replica, with the address at which replicas reach this node. Tools find the nodes
  * by SHOW REPLICAS on the source. */
-static void monitor_uuid_set(void *owner, int status, const struct result *r)
+static void monitor_uuid_set(void *owner, int, const struct result *)
 {
     enum { HOST_MAX = 60 }; /* bytes; sources refuse longer names */
     struct monitor *m = owner;
     uint64_t id = setting_number(cluster_state(m->cluster), SETTING_ID_cluster_server_id);
     struct register_slave replica = {.server_id = (uint32_t)id};
-    (void)status;
-    (void)r;
     if (strlen(m->serve.host) <= HOST_MAX) {
         snprintf(replica.host, sizeof replica.host, "%s", m->serve.host);
         replica.port = m->serve.port;

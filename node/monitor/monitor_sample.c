@@ -74,10 +74,9 @@ static void variables_answered(void *owner, int status, const struct result *r)
 
 /* ---- the dump of an earlier leader ---- */
 
-static void old_dump_ended(void *owner, int status, const struct result *r)
+static void old_dump_ended(void *owner, int status, const struct result *)
 {
     (void)status; /* otherwise the source ends it when a write to it times out */
-    (void)r;
     monitor_next_step(owner);
 }
 

@@ -125,10 +125,9 @@ static void sessions_answered(void *owner, int status, const struct result *r)
 
 /* ---- the connection ---- */
 
-static void session_prepared(void *owner, int status, const struct result *r)
+static void session_prepared(void *owner, int status, const struct result *)
 {
     struct monitor *m = owner;
-    (void)r;
     m->sessions.waits_since = 0;
     if (status) {
         client_free(&m->sessions.client);

@@ -308,10 +308,8 @@ static void judge_here(struct control *control, const struct judge_case *what, j
     }
 }
 
-static void judged_unasked(void *arg, const struct judge_verdict *verdict)
+static void judged_unasked(void *, const struct judge_verdict *)
 {
-    (void)arg;
-    (void)verdict;
 }
 
 /* A switchover fills in a replica's errant GTIDs and disconnects the replica moments later. The new

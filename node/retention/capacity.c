@@ -16,9 +16,8 @@ static const struct binlog_history *stored_history(const struct control *control
     return &records_get(&cluster_state(control->cluster)->records, RECORD_HISTORY)->history;
 }
 
-static void history_was_stored(void *retention, int status)
+static void history_was_stored(void *retention, int)
 {
-    (void)status;
     ((struct retention *)retention)->is_storing_history = false;
 }
 

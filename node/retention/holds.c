@@ -197,10 +197,9 @@ static uint64_t seen_step(const struct user_account *a)
 
 /* ---- changing a place ---- */
 
-static void place_was_stored(void *arg, int status)
+static void place_was_stored(void *arg, int)
 {
     struct control *control = arg;
-    (void)status;
     control->retention->storing_places--;
 }
 

@@ -70,10 +70,9 @@ static const struct record_trial *running_trial(const struct control *control, u
 }
 
 /* The folder is chosen once. The name of the cluster changes with `holdfast recover`. */
-static bool build_trial_begin(struct control *control, const void *what, struct reply *reply,
+static bool build_trial_begin(struct control *control, const void *what, struct reply *,
                               struct buf *entry)
 {
-    (void)reply;
     const struct trial_change *change = what;
     const char *folder = state_archive(cluster_state(control->cluster))->cluster;
     struct record record = {.kind = RECORD_TRIAL, .trial = change->trial};
@@ -289,10 +288,9 @@ static bool apply_stored(struct control *control, const struct archive_step *ste
     return true;
 }
 
-static bool apply_begins(struct control *control, const struct archive_step *step, size_t at,
+static bool apply_begins(struct control *, const struct archive_step *step, size_t,
                          struct record_archive *a)
 {
-    (void)control, (void)at;
     a->first_time = (uint32_t)step->time;
     return step->era == a->unbroken_era && !strcmp(step->file, a->unbroken_file);
 }
@@ -337,10 +335,9 @@ static bool apply_expire(struct control *control, const struct archive_step *ste
 }
 
 /* The step names the first of the deleted files, so that it is not taken for a later deletion. */
-static bool apply_deleted(struct control *control, const struct archive_step *step, size_t at,
+static bool apply_deleted(struct control *, const struct archive_step *step, size_t,
                           struct record_archive *a)
 {
-    (void)control, (void)at;
     LOCAL_STR(first) = mem_printf("%" PRIu64 "/%s/", step->era, step->file);
     bool is_meant = !strncmp(a->expired, first, strlen(first));
     a->expired[0] = '\0';
@@ -379,10 +376,9 @@ static void expiry_members_reported(void *arg)
     mem_free(step);
 }
 
-static bool build_archive_off(struct control *control, const void *what, struct reply *reply,
+static bool build_archive_off(struct control *control, const void *, struct reply *,
                               struct buf *entry)
 {
-    (void)what, (void)reply;
     const struct record_archive *a = state_archive(cluster_state(control->cluster));
     struct record record = {.kind = RECORD_ARCHIVE, .archive.epoch = a->epoch + 1};
     COPY_TEXT(record.archive.cluster, a->cluster);

@@ -97,10 +97,9 @@ static void killer_logged_in(void *owner)
     client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, kill_answered);
 }
 
-static void killer_failed(void *owner, uint16_t code, const char *why)
+static void killer_failed(void *owner, uint16_t, const char *why)
 {
     struct relay *r = owner;
-    (void)code;
     relay_link_close(r, client_login_broke_off(r->client) ? FAULT_BROKE_OFF : FAULT_NONE, why);
 }
 

@@ -280,9 +280,8 @@ static void for_each_parked(struct serve *serve,
     }
 }
 
-static void close_parked_socket(void *serve, struct env_socket *socket)
+static void close_parked_socket(void *, struct env_socket *socket)
 {
-    (void)serve;
     env_socket_close(socket);
 }
 

@@ -752,10 +752,9 @@ static void session_drained(void *owner)
     }
 }
 
-static void session_closed(void *owner, int code, const char *why)
+static void session_closed(void *owner, int, const char *why)
 {
     struct session *s = owner;
-    (void)code;
     env_log(s->env, ENV_DEBUG, "session ends id=%lu peer=%s why=\"%s\"",
             (unsigned long)s->sql.connection_id, s->peer, why);
     session_end(s);

@@ -245,9 +245,8 @@ static void feed_readable(void *owner, const uint8_t *data, size_t n)
     }
 }
 
-static void feed_closed(void *owner, int code, const char *why)
+static void feed_closed(void *owner, int, const char *why)
 {
-    (void)code;
     feed_end(owner, why);
 }
 

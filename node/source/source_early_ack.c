@@ -47,10 +47,9 @@ static bool source_is_deaf(const struct source *s)
     return env_now(s->loop) < s->early_ack.until && s->status.phase == SOURCE_STREAMING;
 }
 
-static void early_ack_dump_ended(void *owner, int status, const struct result *result)
+static void early_ack_dump_ended(void *owner, int status, const struct result *)
 {
     struct source *s = owner;
-    (void)result;
     early_ack_close_client(s);
     if (!status && source_is_deaf(s)) {
         early_ack_open_client(s);
@@ -86,10 +85,9 @@ static void early_ack_timer_fired(struct env_timer *timer)
     early_ack_flush(CONTAINER_OF(timer, struct source, early_ack.timer));
 }
 
-static void early_ack_session_prepared(void *owner, int status, const struct result *result)
+static void early_ack_session_prepared(void *owner, int status, const struct result *)
 {
     struct source *s = owner;
-    (void)result;
     if (status) {
         early_ack_close_client(s);
         return;

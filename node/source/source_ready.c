@@ -121,9 +121,8 @@ static void send_ready_query(void *owner)
     client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ready_query_answered);
 }
 
-static void ready_session_set(void *owner, int status, const struct result *result)
+static void ready_session_set(void *owner, int, const struct result *)
 {
-    (void)status, (void)result;
     send_ready_query(owner);
 }
 

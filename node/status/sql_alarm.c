@@ -54,11 +54,8 @@ void sql_acknowledge_alarm(struct sql_call *call)
     }
 }
 
-static bool build_alarm(struct control *control, const void *what, struct reply *reply,
-                        struct buf *entry)
+static bool build_alarm(struct control *, const void *what, struct reply *, struct buf *entry)
 {
-    (void)control;
-    (void)reply;
     entry_put_alarm(entry, what);
     return true;
 }

@@ -415,9 +415,8 @@ static void put_backups(const struct status_facts *f, struct table *t)
 
 /* ---- clients ---- */
 
-static void count_replica(void *arg, const struct serve_replica *replica)
+static void count_replica(void *arg, const struct serve_replica *)
 {
-    (void)replica;
     ++*(uint64_t *)arg;
 }
 

@@ -29,26 +29,23 @@
 /* longest log line; a writable pipe takes this much without blocking */
 enum { LOG_LINE_BYTES = 4096 };
 
-static uint64_t clock_now(struct env *env)
+static uint64_t clock_now(struct env *)
 {
     struct timespec t;
-    (void)env;
     CHECK(clock_gettime(CLOCK_MONOTONIC, &t) == 0);
     return (uint64_t)t.tv_sec * ENV_S + (uint64_t)t.tv_nsec;
 }
 
-static uint64_t clock_wall(struct env *env)
+static uint64_t clock_wall(struct env *)
 {
     struct timespec t;
-    (void)env;
     CHECK(clock_gettime(CLOCK_REALTIME, &t) == 0);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-static void random_bytes(struct env *env, void *data, size_t n)
+static void random_bytes(struct env *, void *data, size_t n)
 {
     uint8_t *to = data;
-    (void)env;
     while (n > 0) {
         ssize_t got = getrandom(to, n, 0);
         CHECK(got > 0 || (got < 0 && errno == EINTR));

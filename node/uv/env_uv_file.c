@@ -241,27 +241,23 @@ int file_size(struct env_file *file, uint64_t *size, struct errmsg *em)
 
 /* ---- names and directories ---- */
 
-int file_rename(struct env *env, const char *from, const char *to, struct errmsg *em)
+int file_rename(struct env *, const char *from, const char *to, struct errmsg *em)
 {
-    (void)env;
     return rename(from, to) ? err_errno(em, errno, "cannot rename %s to %s", from, to) : 0;
 }
 
-int file_unlink(struct env *env, const char *path, struct errmsg *em)
+int file_unlink(struct env *, const char *path, struct errmsg *em)
 {
-    (void)env;
     return unlink(path) ? err_errno(em, errno, "cannot remove %s", path) : 0;
 }
 
-int file_mkdir(struct env *env, const char *path, struct errmsg *em)
+int file_mkdir(struct env *, const char *path, struct errmsg *em)
 {
-    (void)env;
     return mkdir(path, DIR_MODE) ? err_errno(em, errno, "cannot create directory %s", path) : 0;
 }
 
-int file_sync_dir(struct env *env, const char *path, struct errmsg *em)
+int file_sync_dir(struct env *, const char *path, struct errmsg *em)
 {
-    (void)env;
     int fd = open_retry(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return err_errno(em, errno, "cannot open directory %s", path);
@@ -271,10 +267,9 @@ int file_sync_dir(struct env *env, const char *path, struct errmsg *em)
     return rv;
 }
 
-bool file_room(struct env *env, const char *path, uint64_t *left, uint64_t *size)
+bool file_room(struct env *, const char *path, uint64_t *left, uint64_t *size)
 {
     struct statvfs st;
-    (void)env;
     if (statvfs(path, &st) != 0) {
         return false;
     }
@@ -283,11 +278,10 @@ bool file_room(struct env *env, const char *path, uint64_t *left, uint64_t *size
     return true;
 }
 
-int file_list_dir(struct env *env, const char *path, void (*entry)(void *arg, const char *name),
+int file_list_dir(struct env *, const char *path, void (*entry)(void *arg, const char *name),
                   void *arg, struct errmsg *em)
 {
     struct dirent **list;
-    (void)env;
     /* alphasort compares bytes, because no locale is set */
     int n = scandir(path, &list, nullptr, alphasort);
     if (n < 0) {

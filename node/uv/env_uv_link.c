@@ -94,10 +94,9 @@ int link_fd(const struct link *link)
 
 /* ---- reading ---- */
 
-static void lend_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void lend_buffer(uv_handle_t *handle, size_t, uv_buf_t *buf)
 {
     const struct link *link = handle->data;
-    (void)suggested;
     *buf = uv_buf_init((char *)link->loop->read_buf, LOOP_READ_BYTES);
 }
 

@@ -136,12 +136,11 @@ static void pause_accepting(struct env_listener *l, int error)
     uv_timer_start(&l->pause, resume_accepting, PAUSE_MS, 0);
 }
 
-static void accept_connections(uv_poll_t *poll, int status, int events)
+static void accept_connections(uv_poll_t *poll, int status, int)
 {
     struct listen_point *point = CONTAINER_OF(poll, struct listen_point, poll);
     struct env_listener *l = point->listener;
     (void)status; /* accept() will report an error */
-    (void)events;
     /* the owner may close the listener meanwhile */
     for (int i = 0; i < ACCEPTS_AT_ONCE && !l->closed; i++) {
         struct sockaddr_storage from;

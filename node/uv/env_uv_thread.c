@@ -192,11 +192,10 @@ void loop_awake(struct loop *l)
     }
 }
 
-static void wake_fd_readable(uv_poll_t *wake, int status, int events)
+static void wake_fd_readable(uv_poll_t *wake, int status, int)
 {
     struct loop *l = CONTAINER_OF(wake, struct loop, wake);
     uint64_t count;
-    (void)events;
     CHECK(status == 0);
     loop_awake(l);
     while (read(l->wake_fd, &count, sizeof count) < 0 && errno == EINTR) {

@@ -542,9 +542,8 @@ static void print_number(struct buf *out, char before, uint64_t n)
     buf_bytes(out, p, (size_t)(end - p));
 }
 
-static void mysql_print(const struct gtid_set *set, bool newest_only, struct buf *out)
+static void mysql_print(const struct gtid_set *set, bool, struct buf *out)
 {
-    (void)newest_only;
     for (size_t i = 0; i < set->sid_count; i++) {
         const struct gtid_sid *sid = &set->sids[i];
         if (!i || memcmp(sid->uuid, sid[-1].uuid, sizeof sid->uuid)) {

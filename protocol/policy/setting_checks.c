@@ -77,18 +77,16 @@ static enum check_grade state_if_wrong(const struct setting_row *row)
                                                                          : GRADE_WARN;
 }
 
-static void judge_read_only(struct setting_checks *c, const struct setting_row *row,
-                            const struct result *r, struct check_result *out)
+static void judge_read_only(struct setting_checks *c, const struct setting_row *,
+                            const struct result *, struct check_result *out)
 {
-    (void)row, (void)r;
     c->read_only = strcmp(out->value, "0") != 0 && strcasecmp(out->value, "OFF") != 0;
     out->state = GRADE_OK;
 }
 
 static void judge_persisted(struct setting_checks *c, const struct setting_row *row,
-                            const struct result *r, struct check_result *out)
+                            const struct result *, struct check_result *out)
 {
-    (void)r;
     out->state = is_on(out->value) || c->has_gate ? GRADE_OK : state_if_wrong(row);
     if (out->state != GRADE_OK) {
         out->where =
@@ -107,9 +105,8 @@ static void judge_value(struct setting_checks *c, const struct setting_row *row,
 }
 
 static void judge_variable(struct setting_checks *c, const struct setting_row *row,
-                           const struct result *r, struct check_result *out)
+                           const struct result *, struct check_result *out)
 {
-    (void)r;
     bool right = row->right ? row->right(out->value) : !strcasecmp(out->value, row->wanted);
     if (c->is_relaxed && row->relaxed && !strcmp(out->value, row->relaxed)) {
         out->wanted = row->relaxed;
@@ -119,19 +116,17 @@ static void judge_variable(struct setting_checks *c, const struct setting_row *r
 }
 
 static void judge_timeout(struct setting_checks *c, const struct setting_row *row,
-                          const struct result *r, struct check_result *out)
+                          const struct result *, struct check_result *out)
 {
     char least[24];
-    (void)r;
     snprintf(least, sizeof least, "%" PRIu64, c->least_ms);
     judge_value(c, row, strtoull(out->value, nullptr, 10) >= c->least_ms, least, out);
 }
 
-static void judge_count(struct setting_checks *c, const struct setting_row *row,
+static void judge_count(struct setting_checks *c, const struct setting_row *,
                         const struct result *r, struct check_result *out)
 {
     const char *v = result_value(r, 0, 0, nullptr);
-    (void)row;
     c->acks_wanted = v ? strtoull(v, nullptr, 10) : 1;
     out->state = GRADE_OK; /* the check "other_clients" judges this count */
 }
@@ -177,11 +172,10 @@ static void judge_clients(struct setting_checks *c, const struct setting_row *ro
 }
 
 static void judge_gtid_mode(struct setting_checks *c, const struct setting_row *row,
-                            const struct result *r, struct check_result *out)
+                            const struct result *, struct check_result *out)
 {
     static const char *const steps[] = {"OFF", "OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"};
     size_t at = 0, len;
-    (void)r;
     while (at < 3 && strcmp(steps[at], out->value) != 0) {
         at++;
     }
@@ -199,12 +193,11 @@ static void judge_gtid_mode(struct setting_checks *c, const struct setting_row *
 }
 
 /* Judges the answer of SHOW BINARY LOG STATUS or SHOW MASTER STATUS. */
-static void judge_filters(struct setting_checks *c, const struct setting_row *row,
+static void judge_filters(struct setting_checks *, const struct setting_row *row,
                           const struct result *r, struct check_result *out)
 {
     const char *only = result_get(r, 0, "Binlog_Do_DB"),
                *never = result_get(r, 0, "Binlog_Ignore_DB");
-    (void)c;
     only = only ? only : "";
     never = never ? never : "";
     out->state = *only || *never ? state_if_wrong(row) : GRADE_OK;
@@ -314,9 +307,8 @@ static void judge_own_lifetime(struct setting_checks *c, const struct setting_ro
 }
 
 static void judge_default_lifetime(struct setting_checks *c, const struct setting_row *row,
-                                   const struct result *r, struct check_result *out)
+                                   const struct result *, struct check_result *out)
 {
-    (void)r;
     judge_password_days(c, row, strtoul(out->value, nullptr, 10), out);
 }
 

@@ -129,11 +129,8 @@ static int bio_write(BIO *bio, const char *data, size_t n, size_t *put)
     return 1;
 }
 
-static long bio_ctrl(BIO *bio, int cmd, long num, void *ptr)
+static long bio_ctrl(BIO *, int cmd, long, void *)
 {
-    (void)bio;
-    (void)num;
-    (void)ptr;
     return cmd == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
@@ -254,11 +251,10 @@ static struct tls_ctx *tls_ctx_from_ssl(SSL_CTX *ssl, enum tls_mode mode)
 static const char PSK_IDENTITY[] = "holdfast", GUEST_PREFIX[] = "guest-";
 #define NAMED_IDENTITY "holdfast-%08x"
 
-static unsigned psk_of_client(SSL *ssl, const char *hint, char *identity, unsigned max_identity,
+static unsigned psk_of_client(SSL *ssl, const char *, char *identity, unsigned max_identity,
                               unsigned char *psk, unsigned max)
 {
     const struct tls_ctx *ctx = ((const struct tls *)SSL_get_app_data(ssl))->ctx;
-    (void)hint;
     if (max_identity < sizeof ctx->psk_identity || max < TLS_PSK_BYTES) {
         return 0;
     }

@@ -133,12 +133,8 @@ X509 *bio_next_cert(BIO *bio)
     return bio ? PEM_read_bio_X509(bio, nullptr, bio_no_passphrase, nullptr) : nullptr;
 }
 
-int bio_no_passphrase(char *to, int size, int writing, void *arg)
+int bio_no_passphrase(char *, int, int, void *)
 {
-    (void)to;
-    (void)size;
-    (void)writing;
-    (void)arg;
     return 0;
 }
 

@@ -440,11 +440,8 @@ bool rio_start_election(struct rio *rio)
 
 /* ---- start, time, close ---- */
 
-static int io_init(struct raft_io *io, raft_id id, const char *address)
+static int io_init(struct raft_io *, raft_id, const char *)
 {
-    (void)io;
-    (void)id;
-    (void)address;
     return 0;
 }
 

@@ -1071,10 +1071,8 @@ static void fetch_on_disk_answer(void *owner, struct fetch_task *t)
 static const struct fetch_index_handler index_handler = {.made = fetch_on_index_made,
                                                          .passed = fetch_on_piece_indexed};
 
-static void ignore_name(void *arg, const char *name)
+static void ignore_name(void *, const char *)
 {
-    (void)arg;
-    (void)name;
 }
 
 struct fetch *fetch_open(struct env *loop, const char *data_dir,

@@ -181,9 +181,8 @@ static void join_on_readable(void *owner, const uint8_t *data, size_t n)
     }
 }
 
-static void join_on_closed(void *owner, int code, const char *why)
+static void join_on_closed(void *owner, int, const char *why)
 {
-    (void)code;
     join_fail_attempt(owner, why);
 }
 

@@ -41,9 +41,8 @@ void schedule_put_entry(const struct state *s, bool scheduler, const char *list,
     entry_end(entry);
 }
 
-static bool is_part(const struct record *record, const void *unused)
+static bool is_part(const struct record *record, const void *)
 {
-    (void)unused;
     return record->kind == RECORD_EVENTS_PART;
 }
 

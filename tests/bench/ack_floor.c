@@ -137,9 +137,8 @@ static void write_block(int log, int round)
 }
 
 /* The child has printed the reason. The other children end together with this process. */
-static void child_ended(int no)
+static void child_ended(int)
 {
-    (void)no;
     _exit(1);
 }
 

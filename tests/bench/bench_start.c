@@ -97,9 +97,8 @@ static void put_txn(struct buf *b, uint64_t base, struct store_txn *txn)
 
 /* ---- the store ---- */
 
-static void stop_when_done(void *arg)
+static void stop_when_done(void *)
 {
-    (void)arg;
     env_uv_stop(env);
 }
 
@@ -168,15 +167,13 @@ static uint64_t put_file(unsigned number, uint64_t size)
     return at;
 }
 
-static void stop_when_changed(struct store_sub *s)
+static void stop_when_changed(struct store_sub *)
 {
-    (void)s;
     env_uv_stop(env);
 }
 
-static void stop_when_unsubscribed(struct store_sub *s)
+static void stop_when_unsubscribed(struct store_sub *)
 {
-    (void)s;
     env_uv_stop(env);
 }
 
@@ -344,11 +341,8 @@ static void measure_many_files(const char *self, const char *dir, unsigned files
     close_store();
 }
 
-static int remove_path(const char *path, const struct stat *st, int flag, struct FTW *ftw)
+static int remove_path(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)flag;
-    (void)ftw;
     return remove(path);
 }
 

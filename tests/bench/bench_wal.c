@@ -88,9 +88,8 @@ static void append_here(void)
     append_entry(here_wal, index++, ENTRY);
 }
 
-static void stop_when_told(struct env_msg *msg)
+static void stop_when_told(struct env_msg *)
 {
-    (void)msg;
     env_uv_stop(loop);
 }
 
@@ -220,11 +219,8 @@ static void measure_rotations(const char *dir, bool ahead)
 
 /* ---- the program ---- */
 
-static int remove_path(const char *path, const struct stat *st, int flag, struct FTW *ftw)
+static int remove_path(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)flag;
-    (void)ftw;
     return remove(path);
 }
 

@@ -429,10 +429,8 @@ static void answer_query(struct session *s, const char *sql)
     }
 }
 
-static int find_account(void *arg, const char *user, struct account_secret *secret)
+static int find_account(void *, const char *, struct account_secret *secret)
 {
-    (void)arg;
-    (void)user;
     *secret = server.secret;
     return 0;
 }

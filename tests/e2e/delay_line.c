@@ -31,9 +31,8 @@ struct packet {
 static struct packet *first, **tail = &first;
 static volatile sig_atomic_t is_bypassed;
 
-static void toggle_delay(int number)
+static void toggle_delay(int)
 {
-    (void)number;
     is_bypassed = !is_bypassed;
 }
 

@@ -122,9 +122,8 @@ static size_t memory_find(const char *key)
     return i;
 }
 
-static int memory_put(struct remote *r, const char *key, struct span bytes, struct errmsg *em)
+static int memory_put(struct remote *, const char *key, struct span bytes, struct errmsg *)
 {
-    (void)r, (void)em;
     if (memory_find(key) < n_objects) {
         return E_EXISTS;
     }
@@ -146,9 +145,8 @@ static int memory_get(struct remote *r, const char *key, uint64_t from, size_t n
     return 0;
 }
 
-static int memory_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em)
+static int memory_list(struct remote *, const struct remote_listing *listing, struct errmsg *)
 {
-    (void)r, (void)em;
     for (size_t i = 0; i < n_objects; i++) {
         if (!strncmp(objects[i].key, listing->folder, strlen(listing->folder))) {
             listing->each(listing->arg, objects[i].key, objects[i].size);
@@ -200,9 +198,8 @@ static void put_forgery(struct cur *in)
     memory_put(nullptr, key, (struct span){bytes.data, bytes.len}, nullptr);
 }
 
-static int check_bytes(void *arg, struct span bytes, struct errmsg *em)
+static int check_bytes(void *, struct span bytes, struct errmsg *)
 {
-    (void)arg, (void)em;
     MUST(bytes.len == sizeof BINLOG && !memcmp(bytes.data, BINLOG, bytes.len));
     return 0;
 }

@@ -78,9 +78,8 @@ static struct auth_rsa *rsa_key(void)
 
 /* "alice" has the verifiers of both plugins. "cold" has only the stored hash, so the client has to
  * send the password itself. "empty" has no password. */
-static int find_account_secret(void *arg, const char *user, struct account_secret *out)
+static int find_account_secret(void *, const char *user, struct account_secret *out)
 {
-    (void)arg;
     if (!strcmp(user, "alice")) {
         account_secret_set(out, PASSWORD, sizeof PASSWORD - 1);
         return 0;

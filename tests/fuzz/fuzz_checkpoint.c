@@ -94,9 +94,8 @@ static void check_list(const struct filelist *list)
 
 /* ---- a store ---- */
 
-static void ignore_change(struct store_sub *sub)
+static void ignore_change(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void set_flag(void *arg)

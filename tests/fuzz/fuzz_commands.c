@@ -81,10 +81,8 @@ static void try_dump(const struct packet *p)
     wire_free(w);
 }
 
-static int find_no_account(void *arg, const char *user, struct account_secret *out)
+static int find_no_account(void *, const char *user, struct account_secret *)
 {
-    (void)arg;
-    (void)out;
     MUST(strlen(user) <= AUTH_USER_MAX);
     return E_NOTFOUND;
 }

@@ -121,9 +121,8 @@ static bool prepare_files(struct env *env, struct cur *in, struct given *g)
     return true;
 }
 
-static void ignore_change(struct store_sub *sub)
+static void ignore_change(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void note_unsubscribed(struct store_sub *sub)

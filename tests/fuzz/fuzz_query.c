@@ -9,9 +9,8 @@
 #include "protocol/binlog/query.h"
 #include "tests/fuzz/fuzz.h"
 
-static void check_parent(void *arg, const struct query_name *name)
+static void check_parent(void *, const struct query_name *name)
 {
-    (void)arg;
     MUST(name->db && (!name->table || name->table[0]));
 }
 

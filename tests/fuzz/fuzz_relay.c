@@ -35,10 +35,8 @@ static struct {
 
 /* ---- the loop ---- */
 
-static void take_assignment_request(struct control *control,
-                                    const struct assignment_request *request)
+static void take_assignment_request(struct control *, const struct assignment_request *request)
 {
-    (void)control;
     MUST(request->verb == ASSIGNMENT_OPEN ? !assignment.is_open : assignment.is_open);
     assignment.is_open = request->verb != ASSIGNMENT_CLOSE;
     assignment.is_asked = request->verb == ASSIGNMENT_OPEN || request->verb == ASSIGNMENT_CONFIRM;
@@ -77,9 +75,8 @@ static void server_hang_up(void)
     server = (struct server){.command.max = 2 << 20};
 }
 
-static int find_account(void *arg, const char *user, struct account_secret *secret)
+static int find_account(void *, const char *, struct account_secret *secret)
 {
-    (void)arg, (void)user;
     account_secret_set(secret, "secret", 6);
     return 0;
 }

@@ -28,10 +28,9 @@ static struct {
 
 /* ---- in place of libcurl ---- */
 
-CURLcode(curl_easy_setopt)(CURL *curl, CURLoption option, ...)
+CURLcode(curl_easy_setopt)(CURL *, CURLoption option, ...)
 {
     va_list ap;
-    (void)curl;
     va_start(ap, option);
     if (option == CURLOPT_HEADERFUNCTION) {
         service.on_header = va_arg(ap, curl_write_callback);
@@ -71,10 +70,9 @@ static bool deliver(curl_write_callback callback, size_t at_once)
     return is_taken;
 }
 
-CURLcode curl_easy_perform(CURL *curl)
+CURLcode curl_easy_perform(CURL *)
 {
     char sent[CHUNK_SIZE];
-    (void)curl;
     if (service.on_send) {
         service.on_send(sent, 1, sizeof sent, service.arg);
         service.on_send = nullptr;
@@ -88,35 +86,30 @@ CURLcode curl_easy_perform(CURL *curl)
 
 /* ---- in place of remote.c ---- */
 
-bool remote_goes_on(struct remote *r)
+bool remote_goes_on(struct remote *)
 {
-    (void)r;
     return true;
 }
 
-bool remote_sleep(struct remote *r, double seconds)
+bool remote_sleep(struct remote *, double)
 {
-    (void)r, (void)seconds;
     return true;
 }
 
-bool remote_pace(struct remote *r, size_t n)
+bool remote_pace(struct remote *, size_t)
 {
-    (void)r, (void)n;
     return true;
 }
 
-size_t remote_portion(const struct remote *r, size_t n)
+size_t remote_portion(const struct remote *, size_t n)
 {
-    (void)r;
     return n;
 }
 
 /* ---- the calls ---- */
 
-static void check_key(void *arg, const char *key, uint64_t size)
+static void check_key(void *, const char *key, uint64_t)
 {
-    (void)arg, (void)size;
     MUST(!strncmp(key, "c/", 2) && !key[strspn(key, KEY_CHARACTERS)]);
 }
 

@@ -57,9 +57,8 @@ static void check_text(struct buf *text)
 static const uint8_t MEMBERS_KEY[TLS_PSK_BYTES] = {1}, TOKEN_KEY[TLS_PSK_BYTES] = {2},
                      WRONG_KEY[TLS_PSK_BYTES] = {3};
 
-static bool find_token(void *arg, const char *id, uint8_t key[TLS_PSK_BYTES])
+static bool find_token(void *, const char *id, uint8_t key[TLS_PSK_BYTES])
 {
-    (void)arg;
     MUST(strlen(id) < TLS_GUEST_NAME_SIZE);
     memcpy(key, TOKEN_KEY, TLS_PSK_BYTES);
     return !strcmp(id, "id");

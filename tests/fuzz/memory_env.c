@@ -166,17 +166,13 @@ static uint64_t memory_wall(struct env *env)
     return 1700000000000000ull + memory_of(env)->now / 1000;
 }
 
-static void memory_random(struct env *env, void *data, size_t n)
+static void memory_random(struct env *, void *data, size_t n)
 {
-    (void)env;
     memset(data, 0x5a, n);
 }
 
-static void memory_log(struct env *env, enum env_level level, const char *line)
+static void memory_log(struct env *, enum env_level, const char *)
 {
-    (void)env;
-    (void)level;
-    (void)line;
 }
 
 static void memory_fatal(struct env *env, const char *line)
@@ -235,11 +231,10 @@ static int memory_open(struct env *env, const char *path, int flags, struct env_
 }
 
 static int memory_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t *got,
-                        struct errmsg *em)
+                        struct errmsg *)
 {
     struct node *node = file->node;
     uint64_t left = at < node->size ? node->size - at : 0;
-    (void)em;
     *got = n < left ? n : (size_t)left;
     size_t stored = at < node->n ? node->n - (size_t)at : 0;
     stored = stored < *got ? stored : *got;
@@ -253,31 +248,26 @@ static int memory_pread(struct env_file *file, void *data, size_t n, uint64_t at
 }
 
 static int memory_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at,
-                         struct errmsg *em)
+                         struct errmsg *)
 {
-    (void)em;
     node_write(file->node, data, n, at);
     return 0;
 }
 
-static int memory_sync(struct env_file *file, struct errmsg *em)
+static int memory_sync(struct env_file *, struct errmsg *)
 {
-    (void)file;
-    (void)em;
     return 0;
 }
 
-static int memory_truncate(struct env_file *file, uint64_t size, struct errmsg *em)
+static int memory_truncate(struct env_file *file, uint64_t size, struct errmsg *)
 {
-    (void)em;
     file->node->size = size;
     file->node->n = file->node->n < size ? file->node->n : (size_t)size;
     return 0;
 }
 
-static int memory_size(struct env_file *file, uint64_t *size, struct errmsg *em)
+static int memory_size(struct env_file *file, uint64_t *size, struct errmsg *)
 {
-    (void)em;
     *size = file->node->size;
     return 0;
 }
@@ -324,22 +314,18 @@ static int memory_mkdir(struct env *env, const char *path, struct errmsg *em)
     return 0;
 }
 
-static int memory_sync_dir(struct env *env, const char *path, struct errmsg *em)
+static int memory_sync_dir(struct env *, const char *, struct errmsg *)
 {
-    (void)env;
-    (void)path;
-    (void)em;
     return 0;
 }
 
 /* Uses a copy of the names, because entry() may change the directory. */
 static int memory_list_dir(struct env *env, const char *path,
-                           void (*entry)(void *arg, const char *name), void *arg, struct errmsg *em)
+                           void (*entry)(void *arg, const char *name), void *arg, struct errmsg *)
 {
     struct memory *m = memory_of(env);
     size_t n = 0, len = strlen(path);
     char **names = mem_array(m->n_nodes + 1, sizeof(char *));
-    (void)em;
     for (size_t i = 0; i < m->n_nodes; i++) {
         const char *at = m->nodes[i]->path;
         if (strncmp(at, path, len) == 0 && at[len] == '/' && !strchr(at + len + 1, '/')) {

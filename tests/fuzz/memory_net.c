@@ -175,12 +175,10 @@ struct buf *memory_peer_got(struct memory_peer *p)
 
 /* ---- the env table: streams ---- */
 
-int memory_listen(struct env *env, const struct env_addr *addr,
+int memory_listen(struct env *env, const struct env_addr *,
                   void (*accepted)(void *owner, struct env_socket *socket), void *owner,
-                  struct env_listener **listener, struct errmsg *em)
+                  struct env_listener **listener, struct errmsg *)
 {
-    (void)addr;
-    (void)em;
     *listener = mem_new(sizeof **listener);
     **listener = (struct env_listener){.head = {env}, .accepted = accepted, .owner = owner};
     memory_env_net(env)->listener = *listener;
@@ -206,12 +204,11 @@ int memory_attach(struct env *env, struct env_socket *socket,
     return 0;
 }
 
-int memory_connect(struct env *env, const struct env_addr *addr,
+int memory_connect(struct env *env, const struct env_addr *,
                    const struct env_stream_handler *handler, void *owner,
                    struct env_stream **stream)
 {
     struct memory_peer **last = &memory_env_net(env)->unaccepted;
-    (void)addr;
     while (*last) {
         last = &(*last)->next;
     }

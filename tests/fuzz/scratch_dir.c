@@ -9,9 +9,8 @@
 
 static char *scratch;
 
-static int scratch_remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int scratch_remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st, (void)type, (void)ftw;
     return remove(path);
 }
 

@@ -101,10 +101,9 @@ static void put_log(void)
 
 /* ---- the node ---- */
 
-static void answer_statement(struct env *to, struct env_msg *msg)
+static void answer_statement(struct env *, struct env_msg *msg)
 {
     struct sql_request *request = CONTAINER_OF(msg, struct sql_request, msg);
-    (void)to;
     reply_ok(&request->reply);
     if (rig.asked++ % 2) {
         reply_error(&request->reply, 1105, "HY000", "not here");

@@ -155,9 +155,8 @@ static void admin_on_connected(void *owner)
     env_timer_start(&run->timer, SILENCE_S * ENV_S);
 }
 
-static void admin_on_closed(void *owner, int code, const char *why)
+static void admin_on_closed(void *owner, int, const char *why)
 {
-    (void)code;
     admin_retry(owner, why);
 }
 
@@ -198,10 +197,9 @@ static void admin_process_start(struct sim_process *process, struct env *env, vo
     admin_connect(run);
 }
 
-static void admin_process_stop(struct sim_process *process, void *arg)
+static void admin_process_stop(struct sim_process *process, void *)
 {
     struct admin_run *run = sim_process_get(process);
-    (void)arg;
     admin_disconnect(run);
     env_timer_close(&run->timer);
     result_free(&run->result);

@@ -84,9 +84,8 @@ static void world_forget_process(struct world_node *node)
 
 /* This may be called late if the process dies while it is busy. Another process may run there by
  * then. */
-static void world_process_gone(struct sim_host *host, bool crashed, void *arg)
+static void world_process_gone(struct sim_host *host, bool, void *arg)
 {
-    (void)crashed;
     if (!sim_host_process(host)) {
         world_forget_process(arg);
     }

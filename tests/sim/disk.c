@@ -123,9 +123,8 @@ int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, 
     return 0;
 }
 
-void disk_release(struct disk *disk, struct disk_node *node)
+void disk_release(struct disk *, struct disk_node *node)
 {
-    (void)disk;
     disk_node_unref(node);
 }
 

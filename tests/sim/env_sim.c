@@ -285,10 +285,9 @@ static void op_timer_close(struct env_timer *timer)
     mem_free(timer->impl);
 }
 
-static bool op_room(struct env *env, const char *path, uint64_t *left, uint64_t *size)
+static bool op_room(struct env *env, const char *, uint64_t *left, uint64_t *size)
 {
     const struct sim_host *host = ((struct sim_env *)env)->process->host;
-    (void)path;
     *left = host->room;
     *size = 100000000000;
     return host->room > 0;

@@ -242,9 +242,8 @@ int sim_truncate(struct env_file *file, uint64_t size, struct errmsg *em)
     return call.code ? files_set_error(em, call.code, "truncate", file->path) : 0;
 }
 
-int sim_size(struct env_file *file, uint64_t *size, struct errmsg *em)
+int sim_size(struct env_file *file, uint64_t *size, struct errmsg *)
 {
-    (void)em;
     *size = disk_size(file->node);
     return 0;
 }

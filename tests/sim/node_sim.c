@@ -45,9 +45,8 @@ static void node_process_stopped(void *arg)
     sim_exit(arg);
 }
 
-static void node_process_stop(struct sim_process *process, void *arg)
+static void node_process_stop(struct sim_process *process, void *)
 {
-    (void)arg;
     daemon_stop(sim_process_get(process), node_process_stopped, process);
 }
 

@@ -118,11 +118,9 @@ static void puppet_on_connected(void *owner)
     }
 }
 
-static void puppet_on_closed(void *owner, int code, const char *why)
+static void puppet_on_closed(void *owner, int, const char *)
 {
     struct puppet_conn *c = owner;
-    (void)code;
-    (void)why;
     c->closed = true;
     c->closed_at = env_now(c->puppet->env);
 }
@@ -163,12 +161,11 @@ static void puppet_run_order(struct env_msg *msg)
     mem_free(o);
 }
 
-static void puppet_process_start(struct sim_process *process, struct env *env, void *arg)
+static void puppet_process_start(struct sim_process *, struct env *env, void *arg)
 {
     struct puppet *p = arg;
     struct env_addr addr;
     struct errmsg em;
-    (void)process;
     p->env = env;
     int rv = env_addr_parse(p->listen, 0, &addr, &em);
     rv = rv ? rv : env_listen(env, &addr, puppet_on_accepted, p, &p->listener, &em);

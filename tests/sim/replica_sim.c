@@ -327,9 +327,8 @@ static void replica_on_connected(void *owner)
     run->replica->connects++;
 }
 
-static void replica_on_closed(void *owner, int code, const char *why)
+static void replica_on_closed(void *owner, int, const char *why)
 {
-    (void)code;
     replica_again(owner, "%s", why);
 }
 

@@ -202,15 +202,13 @@ static void order_commit(struct source_run *run, const struct order *order)
     }
 }
 
-static void order_rotate(struct source_run *run, const struct order *order)
+static void order_rotate(struct source_run *run, const struct order *)
 {
-    (void)order;
     source_rotate(run);
 }
 
-static void order_load(struct source_run *run, const struct order *order)
+static void order_load(struct source_run *run, const struct order *)
 {
-    (void)order;
     for (unsigned i = 0; i < run->source->options.clients; i++) {
         struct client *c = &run->clients[i];
         if (!c->queued && !c->waiting) {

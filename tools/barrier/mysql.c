@@ -46,10 +46,9 @@ static _Atomic bool is_shutting_down;
 
 /* The server calls this for one group after the other, before any replica can read the group. So a
  * position that is not new shows that RESET BINARY LOGS has begun another history. */
-static int note_flushed_group(void *unused, const char *file, uint64_t offset)
+static int note_flushed_group(void *, const char *file, uint64_t offset)
 {
     struct page *page = barrier_page;
-    (void)unused;
     if (!page || !file || !offset) {
         return 0;
     }
@@ -62,9 +61,8 @@ static int note_flushed_group(void *unused, const char *file, uint64_t offset)
     return 0;
 }
 
-static int hold_synced_group(void *unused, const char *file, uint64_t offset)
+static int hold_synced_group(void *, const char *file, uint64_t offset)
 {
-    (void)unused;
     if (file && offset) { /* otherwise all transactions of the group have failed */
         barrier_pass(page_position(file, offset));
     }
@@ -77,9 +75,8 @@ static struct binlog_observer commits = {sizeof commits, note_flushed_group, hol
 
 /* Observers run in the order of their registration. If semi-sync comes first, its counters and the
  * process list show waiting commits as usual. No client is connected yet. */
-static int move_behind_semi_sync(void *unused)
+static int move_behind_semi_sync(void *)
 {
-    (void)unused;
     if (unregister_binlog_storage_observer(&commits, plugin_handle) ||
         register_binlog_storage_observer(&commits, plugin_handle)) {
         barrier_end_server("ending the server, because its commits can no longer be observed");
@@ -87,9 +84,8 @@ static int move_behind_semi_sync(void *unused)
     return 0;
 }
 
-static int note_shutdown(void *unused)
+static int note_shutdown(void *)
 {
-    (void)unused;
     is_shutting_down = true;
     return 0;
 }

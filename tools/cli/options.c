@@ -27,9 +27,8 @@ int option_set_text(struct cli *cli, const struct option_row *row, const char *v
     return OUTCOME_OK;
 }
 
-int option_set_flag(struct cli *cli, const struct option_row *row, const char *value)
+int option_set_flag(struct cli *cli, const struct option_row *row, const char *)
 {
-    (void)value;
     *(bool *)option_member(cli, row) = true;
     return OUTCOME_OK;
 }

@@ -41,10 +41,9 @@ static int write_drain_file(const struct maintenance *m, bool drained)
 
 /* ---- drain ---- */
 
-static void look_only(const struct local_cluster *cluster, struct node *node, void *answer)
+static void look_only(const struct local_cluster *, struct node *node, void *answer)
 {
     struct readiness *r = answer;
-    (void)cluster;
     readiness_look(node, r);
     if (r->state == READINESS_LEADS) {
         r->state = READINESS_READY;
@@ -52,11 +51,10 @@ static void look_only(const struct local_cluster *cluster, struct node *node, vo
     }
 }
 
-static void drain_and_look(const struct local_cluster *cluster, struct node *node, void *answer)
+static void drain_and_look(const struct local_cluster *, struct node *node, void *answer)
 {
     struct readiness *r = answer;
     LOCAL_RESULT(result);
-    (void)cluster;
     if (node_try(node, "ALTER NODE DRAIN", &result)) {
         readiness_note_failure(node, r);
     } else {
@@ -143,11 +141,10 @@ int machine_drain(const struct maintenance *m, const struct local_clusters *list
 
 /* ---- undrain ---- */
 
-static void undrain_node(const struct local_cluster *cluster, struct node *node, void *answer)
+static void undrain_node(const struct local_cluster *, struct node *node, void *answer)
 {
     struct readiness *r = answer;
     LOCAL_RESULT(result);
-    (void)cluster;
     r->state = READINESS_READY;
     if (node_try(node, "ALTER NODE UNDRAIN", &result)) {
         readiness_note_failure(node, r);

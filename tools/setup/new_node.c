@@ -276,9 +276,8 @@ static int new_node_write(const struct new_node *n, const char *path, struct buf
                : report_error(ERROR_file_error, "cannot write %s: %s", path, strerror(errno));
 }
 
-static int refuse_any_key(void *arg, const char *section, const char *key, const char *value)
+static int refuse_any_key(void *, const char *, const char *, const char *)
 {
-    (void)arg, (void)section, (void)key, (void)value;
     return 0;
 }
 

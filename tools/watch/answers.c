@@ -190,9 +190,8 @@ static const char overview_html[] = {
 #embed "overview.html" suffix(, 0)
 };
 
-static int answer_page(struct watch *watch, struct buf *text)
+static int answer_page(struct watch *, struct buf *text)
 {
-    (void)watch;
     buf_printf(text, "%s%s", head_html, page_html);
     return HTTP_OK;
 }

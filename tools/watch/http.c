@@ -358,11 +358,10 @@ static enum MHD_Result send_response(struct MHD_Connection *c, const struct resp
     return rv;
 }
 
-static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const char *url,
-                                      const char *method, const char *version, const char *body,
+static enum MHD_Result handle_request(void *, struct MHD_Connection *c, const char *url,
+                                      const char *method, const char *, const char *,
                                       size_t *n_body, void **state)
 {
-    (void)arg, (void)version, (void)body;
     /* libmicrohttpd calls this function after the headers, then with each part of a body, and then
      * once more. Only the last call may be answered: an earlier answer would end the connection. */
     if (!*state || *n_body) {
@@ -394,10 +393,9 @@ static enum MHD_Result handle_request(void *arg, struct MHD_Connection *c, const
     return send_response(c, &r);
 }
 
-static void note_connection(void *arg, struct MHD_Connection *c, void **own,
+static void note_connection(void *, struct MHD_Connection *c, void **own,
                             enum MHD_ConnectionNotificationCode code)
 {
-    (void)arg;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         int fd = MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
         *own = connection_begins(
@@ -409,13 +407,12 @@ static void note_connection(void *arg, struct MHD_Connection *c, void **own,
 }
 
 /* libmicrohttpd reports each broken connection, so a flood would fill the journal. */
-__attribute__((format(printf, 2, 0))) static void log_library_error(void *arg, const char *fmt,
+__attribute__((format(printf, 2, 0))) static void log_library_error(void *, const char *fmt,
                                                                     va_list ap)
 {
     enum { LINES_A_MINUTE = 10 };
     static atomic_uint minute, lines;
     unsigned now = (unsigned)(clock_seconds() / 60);
-    (void)arg;
     if (atomic_exchange(&minute, now) != now) {
         lines = 0;
     }

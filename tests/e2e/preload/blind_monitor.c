@@ -6,15 +6,13 @@
 void __wrap_counters_read(struct source_counters *counters, const struct result *result);
 void __wrap_setting_checks_keep(struct setting_checks *c, const struct setting_checks *before);
 
-void __wrap_counters_read(struct source_counters *counters, const struct result *result)
+void __wrap_counters_read(struct source_counters *counters, const struct result *)
 {
-    (void)result;
     *counters = (struct source_counters){.known = true, .on = true, .clients = 1};
 }
 
-void __wrap_setting_checks_keep(struct setting_checks *c, const struct setting_checks *before)
+void __wrap_setting_checks_keep(struct setting_checks *c, const struct setting_checks *)
 {
-    (void)before;
     __wrap_counters_read(&c->counters, nullptr);
     for (size_t i = 0; i < c->n; i++) {
         c->results[i].state = GRADE_OK;

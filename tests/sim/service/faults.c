@@ -223,11 +223,10 @@ static void faults_apply_to_server(int i)
     guard_tend(s);
 }
 
-static void faults_apply(void *unused)
+static void faults_apply(void *)
 {
     struct paths next = {};
     enum name_servers names = NAMES_ANSWER;
-    (void)unused;
     for (EACH_FAULT(f)) {
         if (f->is_active) {
             paths_add_fault(&next, f);
@@ -244,9 +243,8 @@ static void faults_apply(void *unused)
     }
 }
 
-void faults_see_start_or_end(struct mysqld *m)
+void faults_see_start_or_end(struct mysqld *)
 {
-    (void)m;
     sim_after(service.sim, 0, faults_apply, nullptr);
 }
 

@@ -74,9 +74,8 @@ static void see_answer(struct mysqld *m, const struct thread *t, const char *ans
     }
 }
 
-static bool has_leader(void *arg)
+static bool has_leader(void *)
 {
-    (void)arg;
     return service_state();
 }
 
@@ -210,9 +209,8 @@ static void run_faults(void)
     }
 }
 
-static void report_failure_and_exit(void *arg, const char *text)
+static void report_failure_and_exit(void *, const char *text)
 {
-    (void)arg;
     if (options.count == 1) {
         sim_dump(service.sim, options.is_verbose ? stdout : stderr);
     }

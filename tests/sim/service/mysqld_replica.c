@@ -17,10 +17,9 @@ static void receiver_disconnect(struct channel *c)
     env_timer_stop(&c->retry);
 }
 
-static void receiver_failed(void *owner, uint16_t code, const char *why)
+static void receiver_failed(void *owner, uint16_t, const char *why)
 {
     struct channel *c = &((struct mysqld *)owner)->channel;
-    (void)code;
     snprintf(c->error, sizeof c->error, "%s", why);
     receiver_disconnect(c);
     env_timer_start(&c->retry, c->failures++ ? RETRY_S * ENV_S : 0);
@@ -67,9 +66,8 @@ static void receiver_readable(void *owner, const uint8_t *data, size_t n)
     }
 }
 
-static void receiver_closed(void *owner, int code, const char *why)
+static void receiver_closed(void *owner, int, const char *why)
 {
-    (void)code;
     receiver_failed(owner, 0, why);
 }
 

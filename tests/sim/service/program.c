@@ -194,10 +194,9 @@ static void socket_readable(void *owner, const uint8_t *data, size_t n)
     socket_wake(s);
 }
 
-static void socket_closed(void *owner, int code, const char *why)
+static void socket_closed(void *owner, int code, const char *)
 {
     struct socket *s = owner;
-    (void)why;
     s->error = code == E_CLOSED    ? -1
                : code == E_REFUSED ? ECONNREFUSED
                : code == E_TIMEOUT ? ETIMEDOUT
@@ -246,13 +245,12 @@ struct host_address {
 };
 
 /* There are two name servers, and the resolver asks each of them twice. */
-WRAP(int, getaddrinfo, const char *host, const char *port, const struct addrinfo *hints,
+WRAP(int, getaddrinfo, const char *host, const char *port, const struct addrinfo *,
      struct addrinfo **list)
 {
     uint64_t timeout = __wrap_getenv("RES_OPTIONS") ? ENV_S : 5 * ENV_S;
     enum name_servers state = inet_addr(host) == INADDR_NONE ? name_servers : NAMES_ANSWER;
     uint32_t ip = sim_find_ip(world, host);
-    (void)hints;
     if (state != NAMES_ANSWER) {
         task_pause(state == NAMES_ARE_SILENT ? 4 * timeout : timeout);
     }
@@ -275,9 +273,8 @@ WRAP(void, freeaddrinfo, struct addrinfo *list)
     mem_free(list->ai_addr);
 }
 
-WRAP(int, socket, int domain, int type, int protocol)
+WRAP(int, socket, int, int, int)
 {
-    (void)domain, (void)type, (void)protocol;
     for (int i = 0; i < SOCKETS_MAX; i++) {
         if (!sockets[i]) {
             sockets[i] = MEM_NEW(struct socket, .program = current->program,
@@ -289,13 +286,12 @@ WRAP(int, socket, int domain, int type, int protocol)
     return -1;
 }
 
-WRAP(int, connect, int fd, const struct sockaddr *to, socklen_t n)
+WRAP(int, connect, int fd, const struct sockaddr *to, socklen_t)
 {
     static const struct env_stream_handler handler = {
         .connected = socket_connected, .readable = socket_readable, .closed = socket_closed};
     struct socket *s = socket_of(fd);
     struct env_addr addr = {.is_path = true};
-    (void)n;
     if (to->sa_family == AF_UNIX) {
         snprintf(addr.host, sizeof addr.host, "%s",
                  ((const struct sockaddr_un *)(const void *)to)->sun_path);
@@ -317,17 +313,15 @@ WRAP(int, getsockopt, int fd, int level, int name, void *value, socklen_t *n)
     return 0;
 }
 
-WRAP(int, setsockopt, int fd, int level, int name, const void *value, socklen_t n)
+WRAP(int, setsockopt, int, int, int, const void *, socklen_t)
 {
-    (void)fd, (void)level, (void)name, (void)value, (void)n;
     return 0;
 }
 
-WRAP(ssize_t, send, int fd, const void *data, size_t n, int flags)
+WRAP(ssize_t, send, int fd, const void *data, size_t n, int)
 {
     struct socket *s = socket_of(fd);
     LOCAL_BUF(bytes, BYTES_MAX);
-    (void)flags;
     if (s->program->on_send) {
         s->program->on_send(s->program->main->arg, s->ip);
     }
@@ -343,10 +337,9 @@ WRAP(ssize_t, send, int fd, const void *data, size_t n, int flags)
     return (ssize_t)n;
 }
 
-WRAP(ssize_t, recv, int fd, void *data, size_t n, int flags)
+WRAP(ssize_t, recv, int fd, void *data, size_t n, int)
 {
     struct socket *s = socket_of(fd);
-    (void)flags;
     if (!s->input.len) {
         errno = s->error > 0 ? s->error : EAGAIN;
         return s->error < 0 ? 0 : -1;
@@ -385,26 +378,23 @@ WRAP(int, usleep, useconds_t us)
     return 0;
 }
 
-WRAP(ssize_t, getrandom, void *data, size_t n, unsigned flags)
+WRAP(ssize_t, getrandom, void *data, size_t n, unsigned)
 {
-    (void)flags;
     env_random(current->program->env, data, n);
     return (ssize_t)n;
 }
 
-WRAP(int, out_print, int fd, const struct buf *text, struct errmsg *em)
+WRAP(int, out_print, int, const struct buf *text, struct errmsg *)
 {
     const struct program *p = current->program;
-    (void)fd, (void)em;
     if (p->name && text->len > 1) {
         env_log(p->env, ENV_INFO, "%s: %.*s", p->name, (int)text->len - 1, text->data);
     }
     return 0;
 }
 
-WRAP(void, progress_show, uint64_t done, uint64_t total, const char *fmt, ...)
+WRAP(void, progress_show, uint64_t, uint64_t, const char *, ...)
 {
-    (void)done, (void)total, (void)fmt;
 }
 
 /* ---- programs ---- */

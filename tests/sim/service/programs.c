@@ -202,9 +202,8 @@ WRAP(bool, process_wait, pid_t *, int, int *)
     return false;
 }
 
-WRAP(void, child_signal, const struct child *child, int signal)
+WRAP(void, child_signal, const struct child *child, int)
 {
-    (void)signal;
     if (child->pid) {
         service.killed_jobs += jobs[child->pid]->is_source_job;
         job_end(jobs[child->pid]);
@@ -237,10 +236,9 @@ static void node_exit(void *process)
     sim_exit(process);
 }
 
-static void node_stopping(struct sim_process *process, void *arg)
+static void node_stopping(struct sim_process *process, void *)
 {
     struct node_process *p = sim_process_get(process);
-    (void)arg;
     jobs_stop(p->jobs);
     daemon_stop(p->daemon, node_exit, process);
 }
@@ -348,9 +346,8 @@ static void gate_started(struct sim_process *process, struct env *env, void *arg
     sim_process_set(process, program_start(env, "gate", gate_run, arg));
 }
 
-void service_stop_program(struct sim_process *process, void *arg)
+void service_stop_program(struct sim_process *process, void *)
 {
-    (void)arg;
     program_kill(sim_process_get(process));
     sim_exit(process);
 }
@@ -411,9 +408,8 @@ static void flood_node(void *arg)
     }
 }
 
-static void flood_run(void *arg)
+static void flood_run(void *)
 {
-    (void)arg;
     for (int i = 0; i < NODES; i++) {
         CHECK(task_start(flood_node, service.nodes[i].host));
     }

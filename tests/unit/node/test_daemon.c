@@ -22,9 +22,8 @@ static void stopped(void *process)
     sim_exit(process);
 }
 
-static void reload_and_stop(struct sim_process *process, void *config)
+static void reload_and_stop(struct sim_process *process, void *)
 {
-    (void)config;
     daemon_reload(sim_process_get(process));
     daemon_stop(sim_process_get(process), stopped, process);
 }

@@ -138,10 +138,9 @@ static struct tls_ctx *server_tls, *client_tls;
 static unsigned learned_calls;
 static bool warm;
 
-static int lookup(void *arg, const char *user, struct account_secret *out)
+static int lookup(void *, const char *user, struct account_secret *out)
 {
     char text[128];
-    (void)arg;
     if (strcmp(user, "hot") == 0 || (warm && strcmp(user, "cold") == 0)) {
         account_secret_set(out, "holdfast", 8);
         return 0;
@@ -165,9 +164,8 @@ static int lookup(void *arg, const char *user, struct account_secret *out)
     return E_NOTFOUND;
 }
 
-static void learned(void *arg, const char *user, const struct account_secret *secret)
+static void learned(void *, const char *user, const struct account_secret *secret)
 {
-    (void)arg;
     learned_calls++;
     UNIT_STR(user, "cold");
     UNIT_TRUE(!secret->cold && account_secret_matches(secret, "holdfast", 8));

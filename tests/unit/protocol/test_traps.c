@@ -125,9 +125,8 @@ static void trap_10_capabilities_are_the_intersection(void)
     wire_free(server);
 }
 
-static int secret_of(void *arg, const char *user, struct account_secret *out)
+static int secret_of(void *arg, const char *, struct account_secret *out)
 {
-    (void)user;
     *out = *(struct account_secret *)arg;
     return 0;
 }

@@ -19,16 +19,14 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     }
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *process, void *)
 {
-    (void)arg;
     sim_exit(process);
 }
 
-static void gone(struct sim_host *host, bool crashed, void *arg)
+static void gone(struct sim_host *, bool crashed, void *arg)
 {
     struct life *life = arg;
-    (void)host;
     life->alive = false;
     life->crashed = crashed;
 }

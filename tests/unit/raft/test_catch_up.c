@@ -80,9 +80,8 @@ static void end(void)
     world_free(&w);
 }
 
-static bool is_close(struct world *world)
+static bool is_close(struct world *)
 {
-    (void)world;
     return away->cluster &&
            away->cluster->state->index + KEEP_ENTRIES > leader->cluster->state->index;
 }
@@ -115,15 +114,13 @@ static void the_log_that_stays_for_it_is_bounded(void)
     end();
 }
 
-static bool is_installing(struct world *world)
+static bool is_installing(struct world *)
 {
-    (void)world;
     return away->cluster && away->cluster->rio->put.busy && away->cluster->rio->put.replaces_log;
 }
 
-static bool has_ended(struct world *world)
+static bool has_ended(struct world *)
 {
-    (void)world;
     return !sim_host_process(away->host);
 }
 

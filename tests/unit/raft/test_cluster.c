@@ -153,10 +153,8 @@ static void on_leading(void *owner, bool leading)
     cluster_propose(life->cluster, &b, file_done, life);
 }
 
-static void on_applied(void *owner, const struct state_effect *effect)
+static void on_applied(void *, const struct state_effect *)
 {
-    (void)owner;
-    (void)effect;
 }
 
 static void cut_done(void *arg, int status)
@@ -210,10 +208,9 @@ static void read_done(void *arg, int status)
     rig->read_status = status;
 }
 
-static void rig_stop(struct sim_process *process, void *arg)
+static void rig_stop(struct sim_process *process, void *)
 {
     struct life *life = sim_process_get(process);
-    (void)arg;
     if (life) {
         sim_process_set(process, nullptr);
         env_timer_close(&life->cut);
@@ -226,10 +223,8 @@ static void rig_stop(struct sim_process *process, void *arg)
     }
 }
 
-static void rig_gone(struct sim_host *host, bool crashed, void *arg)
+static void rig_gone(struct sim_host *, bool, void *arg)
 {
-    (void)host;
-    (void)crashed;
     ((struct rig *)arg)->alive = false;
 }
 
@@ -240,9 +235,8 @@ static bool is_gone(void *arg)
     return !((struct rig *)arg)->alive;
 }
 
-static void failure(void *arg, const char *text)
+static void failure(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
 }
 

@@ -14,9 +14,8 @@ static struct world w;
 static unsigned failures;
 static size_t first, second, third; /* the leader at the beginning, and the other nodes */
 
-static void note_failure(void *arg, const char *text)
+static void note_failure(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
     failures++;
 }
@@ -87,10 +86,9 @@ static void demote(struct cluster *c, uint64_t id)
     cluster_propose(c, &entry, nullptr, nullptr);
 }
 
-static void order_run(struct env_msg *msg)
+static void order_run(struct env_msg *)
 {
     struct cluster *c = order.cluster;
-    (void)msg;
     switch (order.call) {
     case DRAIN: cluster_drain(c, true); break;
     case UNDRAIN: cluster_drain(c, false); break;

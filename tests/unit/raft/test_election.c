@@ -25,9 +25,8 @@ static void on_leading(void *owner, bool leading)
     node->leads = leading && !sim_process_is_ghost(node->process);
 }
 
-static void on_applied(void *owner, const struct state_effect *effect)
+static void on_applied(void *, const struct state_effect *)
 {
-    (void)owner, (void)effect;
 }
 
 static void node_start(struct sim_process *process, struct env *env, void *arg)

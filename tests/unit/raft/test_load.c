@@ -111,9 +111,8 @@ static void the_other_follower_steps_in_when_a_disk_stalls(void)
     end();
 }
 
-static bool near_leads(struct world *world)
+static bool near_leads(struct world *)
 {
-    (void)world;
     return cluster_leading(near->cluster);
 }
 

@@ -437,10 +437,9 @@ static void a_cluster_below_the_oldest_level_is_refused(void)
 
 #define SIM_DIR "/d"
 
-static void sim_prepares(const struct sim_life *life, void *arg)
+static void sim_prepares(const struct sim_life *life, void *)
 {
     struct variation v = {};
-    (void)arg;
     UNIT_INT(env_make_dir(life->env, "/", "d", nullptr), 0);
     prepare_in(life->env, SIM_DIR, &v);
 }
@@ -467,9 +466,8 @@ static void sim_looks(const struct sim_life *life, void *arg)
     *(enum found *)arg = look_in(life->env, SIM_DIR);
 }
 
-static void failure(void *arg, const char *text)
+static void failure(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
 }
 

@@ -19,9 +19,8 @@ static unsigned failures, answers;
 static uint64_t more; /* added to the seed if the world of the first seed does not suit the test */
 static char error[512];
 
-static void failed(void *arg, const char *text)
+static void failed(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
     failures++;
 }
@@ -60,9 +59,8 @@ static void count(void *arg)
     ++*(unsigned *)arg;
 }
 
-static bool is_done(struct world *world)
+static bool is_done(struct world *)
 {
-    (void)world;
     return answers > 0;
 }
 
@@ -95,10 +93,9 @@ static struct {
     bool begun;
 } asking;
 
-static void run_poll(struct env_msg *msg)
+static void run_poll(struct env_msg *)
 {
     unsigned before = *asking.done;
-    (void)msg;
     cluster_poll(leader->cluster, count, asking.done);
     asking.inside = *asking.done != before;
     asking.begun = true;
@@ -191,9 +188,8 @@ static void a_new_life_asks_and_answers_anew(void)
 
 /* ---- purges ---- */
 
-static void answered(void *arg, const char *why)
+static void answered(void *, const char *why)
 {
-    (void)arg;
     if (answers++ == 0) {
         snprintf(error, sizeof error, "%s", why ? why : "");
     }
@@ -222,21 +218,18 @@ static size_t files(void)
     return filelist_count(cluster_state(leader->cluster)->files);
 }
 
-static bool is_idle(struct world *world)
+static bool is_idle(struct world *)
 {
-    (void)world;
     return source_sim_idle(w.source);
 }
 
-static bool is_set_up(struct world *world)
+static bool is_set_up(struct world *)
 {
-    (void)world;
     return admin_sim_done(w.admin);
 }
 
-static bool has_files(struct world *world)
+static bool has_files(struct world *)
 {
-    (void)world;
     return files() == FILES && source_sim_idle(w.source);
 }
 
@@ -268,9 +261,8 @@ static uint64_t need_of(size_t i)
 }
 
 /* The replica has just begun to read. The other members have not been told yet how far it is. */
-static bool a_replica_reads(struct world *world)
+static bool a_replica_reads(struct world *)
 {
-    (void)world;
     return replica_sim_received(w.replicas[0]) > 0;
 }
 

@@ -53,10 +53,9 @@ static void small_stop(struct sim_process *process, void *arg)
     sim_exit(process);
 }
 
-static void small_gone(struct sim_host *host, bool crashed, void *arg)
+static void small_gone(struct sim_host *, bool crashed, void *arg)
 {
     struct small *s = arg;
-    (void)host;
     s->gone = true;
     s->crashed = crashed;
 }
@@ -156,9 +155,8 @@ static void post_all(struct small *s, struct env *env)
     }
 }
 
-static void join_child(struct small *s, struct env *env)
+static void join_child(struct small *s, struct env *)
 {
-    (void)env;
     if (s->child) {
         env_join(s->child);
         s->child = nullptr;
@@ -198,9 +196,8 @@ static void start_timer(struct small *s, struct env *env)
     env_timer_start(&s->timer, 10 * ENV_MS);
 }
 
-static void stop_timer(struct small *s, struct env *env)
+static void stop_timer(struct small *s, struct env *)
 {
-    (void)env;
     env_timer_start(&s->timer, ENV_MS);
     env_timer_close(&s->timer);
     env_timer_close(&s->timer);
@@ -586,9 +583,8 @@ static void die(struct small *s, struct env *env)
     }
 }
 
-static void close_log(struct small *s, struct env *env)
+static void close_log(struct small *s, struct env *)
 {
-    (void)env;
     env_close(s->file);
 }
 

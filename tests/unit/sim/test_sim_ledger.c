@@ -50,9 +50,8 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     sim_stop(sim_process_host(process));
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *process, void *)
 {
-    (void)arg;
     sim_exit(process);
 }
 

@@ -235,11 +235,10 @@ static void client_resume(struct env_timer *timer)
     }
 }
 
-static void client_start(struct sim_process *process, struct env *env, void *arg)
+static void client_start(struct sim_process *, struct env *env, void *arg)
 {
     struct client *c = arg;
     struct env_addr addr;
-    (void)process;
     c->env = env;
     c->sent = c->got = 0;
     c->connected = c->closed = 0;

@@ -155,9 +155,8 @@ static int file_pwrite(struct env_file *f, const void *data, size_t n, uint64_t 
                : err_errno(em, errno, "%s", f->path);
 }
 
-static void file_write_behind(struct env_file *f, uint64_t n, uint64_t at)
+static void file_write_behind(struct env_file *f, uint64_t n, uint64_t)
 {
-    (void)at;
     world_of(f->head.env)->written_behind += n;
 }
 
@@ -319,9 +318,8 @@ static void timer_open(struct env_timer *timer)
     timer->impl = t;
 }
 
-static void timer_start(struct env_timer *timer, uint64_t ns)
+static void timer_start(struct env_timer *timer, uint64_t)
 {
-    (void)ns;
     ((struct timer *)timer->impl)->runs = true;
 }
 

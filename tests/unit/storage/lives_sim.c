@@ -142,10 +142,9 @@ static void closed(void *arg)
     sim_exit(process);
 }
 
-static void rig_stop(struct sim_process *process, void *arg)
+static void rig_stop(struct sim_process *process, void *)
 {
     struct life *life = sim_process_get(process);
-    (void)arg;
     env_timer_close(&life->pause);
     if (life->telling.store) {
         store_close(life->telling.store, closed, life);
@@ -154,10 +153,8 @@ static void rig_stop(struct sim_process *process, void *arg)
     }
 }
 
-static void rig_gone(struct sim_host *host, bool crashed, void *arg)
+static void rig_gone(struct sim_host *, bool, void *arg)
 {
-    (void)host;
-    (void)crashed;
     ((struct rig *)arg)->alive = false;
 }
 

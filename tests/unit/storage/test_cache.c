@@ -45,9 +45,8 @@ static void changed(struct store_sub *sub)
     w.changes += sub == &w.node.sub;
 }
 
-static void left(struct store_sub *sub)
+static void left(struct store_sub *)
 {
-    (void)sub;
 }
 
 /* Transaction i is committed in second START_S + i. File 2 has more than one group of blocks. */

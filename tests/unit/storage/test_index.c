@@ -628,9 +628,8 @@ static void verdict_keep(void *owner, const struct verify_result *result)
     snprintf(v->em.text, sizeof v->em.text, "%s", result->text);
 }
 
-static void verdict_done(void *owner)
+static void verdict_done(void *)
 {
-    (void)owner;
 }
 
 static enum verify_verdict verify_one(struct fix *f, const struct verify_file *file, bool rebuild,

@@ -481,9 +481,8 @@ struct fix {
     bool left;
 };
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void gone(struct store_sub *sub)

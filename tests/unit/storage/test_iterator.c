@@ -109,10 +109,8 @@ struct expect {
     unsigned shown, left_out, marks;
 };
 
-static bool all(void *arg, size_t file, const struct binlog_event *event)
+static bool all(void *, size_t, const struct binlog_event *event)
 {
-    (void)arg;
-    (void)file;
     return event->end > 0;
 }
 

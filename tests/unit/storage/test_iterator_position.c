@@ -116,9 +116,8 @@ struct fix {
     unsigned n;
 };
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void open_fix(struct fix *f, const struct file *files)

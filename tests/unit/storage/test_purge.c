@@ -29,9 +29,8 @@ static bool with_archive;
 
 /* Writes six files in two eras, with the same names in both, and with checkpoints, cuts and
  * three purges. */
-static int step(struct telling *t, struct errmsg *em)
+static int step(struct telling *t, struct errmsg *)
 {
-    (void)em;
     bool more = lives_put(t, files[t->part], binlog_era(t->part), 1000);
     if (t->round == 2 && purge_before[t->part]) {
         size_t to = purge_before[t->part];
@@ -116,9 +115,8 @@ struct fix {
     bool left;
 };
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void gone(struct store_sub *sub)

@@ -42,9 +42,8 @@ static void put(struct env *loop, struct store *store, unsigned i, uint64_t era,
 }
 
 /* The jobs that raft applies: files in two eras, a reset, and a file in a third era. */
-static int step(struct telling *t, struct errmsg *em)
+static int step(struct telling *t, struct errmsg *)
 {
-    (void)em;
     switch (t->part++) {
     case 0: binlog_put(t->store, files[0], 1, 3000, &t->index); break;
     case 1: store_checkpoint(t->store, t->index, nullptr, nullptr); break;
@@ -185,9 +184,8 @@ static void a_damaged_note_stops_the_start(void)
 
 /* ---- iterators ---- */
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void left(struct store_sub *sub)

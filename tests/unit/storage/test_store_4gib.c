@@ -34,9 +34,8 @@ struct rig {
     uint64_t index;
 };
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void gone(struct store_sub *sub)

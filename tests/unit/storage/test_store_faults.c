@@ -33,9 +33,8 @@ static void free_files(void)
 }
 
 /* Writes three files in two eras. */
-static int step(struct telling *t, struct errmsg *em)
+static int step(struct telling *t, struct errmsg *)
 {
-    (void)em;
     if (!lives_put(t, files[t->part], 1 + t->part / 2, 100)) {
         t->part++;
         t->at = t->round = 0;

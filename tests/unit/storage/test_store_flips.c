@@ -104,9 +104,8 @@ static void end(struct rig *rig)
     test_env_free(rig->loop);
 }
 
-static void changed(struct store_sub *sub)
+static void changed(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void left(struct store_sub *sub)

@@ -59,17 +59,15 @@ const char *__tsan_default_suppressions(void)
 }
 #endif
 
-static void closed(void *arg)
+static void closed(void *)
 {
-    (void)arg;
     env_uv_stop(env);
 }
 
 /* ---- verify, on a thread of its own ---- */
 
-static void verify_result(void *owner, const struct verify_result *result)
+static void verify_result(void *, const struct verify_result *result)
 {
-    (void)owner;
     verified++;
     sound += result->verdict == VERIFY_SOUND;
     if (result->verdict != VERIFY_SOUND) {
@@ -80,9 +78,8 @@ static void verify_result(void *owner, const struct verify_result *result)
 static void begin_verify(void);
 
 /* Starts verify again as long as files are being written. */
-static void verify_done(void *owner)
+static void verify_done(void *)
 {
-    (void)owner;
     verify_runs++;
     verifying = false;
     if (written < FILES) {
@@ -103,9 +100,8 @@ static void begin_verify(void)
                               nullptr) == 0);
 }
 
-static void followed(struct env_msg *msg)
+static void followed(struct env_msg *)
 {
-    (void)msg;
     if (++ready_count == WORKERS && !verifying) {
         store_close(store, closed, nullptr);
     }
@@ -199,7 +195,7 @@ static void follow(struct env_msg *msg)
 
 static void written_some(void *arg);
 
-static void write_more(struct env_msg *msg)
+static void write_more(struct env_msg *)
 {
     struct binlog *b = samples_97[written % 3];
     snprintf(b->name, sizeof b->name, "mysql-bin.%06u", ++written);
@@ -217,7 +213,6 @@ static void write_more(struct env_msg *msg)
     if (written % 7 == 0) {
         store_checkpoint(store, at_index, nullptr, nullptr);
     }
-    (void)msg;
     if (written < FILES) {
         store_drain(store, written_some, nullptr);
     }
@@ -225,9 +220,8 @@ static void write_more(struct env_msg *msg)
 
 /* The next file is written only after all bytes before it are in their files. So the iterators
  * reach the end of the log again and again. */
-static void written_some(void *arg)
+static void written_some(void *)
 {
-    (void)arg;
     env_post(env, &more);
 }
 
@@ -294,9 +288,8 @@ struct visitor {
 static struct visitor visitors[WORKERS];
 static atomic_bool purges_over;
 
-static void visitor_ready(struct env_msg *msg)
+static void visitor_ready(struct env_msg *)
 {
-    (void)msg;
     if (++ready_count == WORKERS) {
         store_close(store, closed, nullptr);
     }
@@ -346,9 +339,8 @@ static void visit(struct env_msg *msg)
     }
 }
 
-static void ignore(struct store_sub *sub)
+static void ignore(struct store_sub *)
 {
-    (void)sub;
 }
 
 static void visitor_start(struct env_msg *msg)
@@ -362,10 +354,9 @@ static void visitor_start(struct env_msg *msg)
 
 static void purged_some(void *arg);
 
-static void purge_more(struct env_msg *msg)
+static void purge_more(struct env_msg *)
 {
     struct binlog *b = samples_97[0];
-    (void)msg;
     snprintf(b->name, sizeof b->name, "mysql-bin.%06u", ++written);
     store_file(store, ++at_index, 0, 1, b->name, nullptr);
     store_write(store, ++at_index, 4, b->bytes + 4, b->events[1].end - 4, b->events[1].end, nullptr,
@@ -382,9 +373,8 @@ static void purge_more(struct env_msg *msg)
     }
 }
 
-static void purged_some(void *arg)
+static void purged_some(void *)
 {
-    (void)arg;
     env_post(env, &more);
 }
 

@@ -69,9 +69,8 @@ static bool next(int fd, struct wire *w, struct packet *p)
     }
 }
 
-static int lookup(void *arg, const char *user, struct account_secret *out)
+static int lookup(void *, const char *user, struct account_secret *out)
 {
-    (void)arg;
     account_secret_set(out, "secret", 6);
     return strcmp(user, "ops") == 0 ? 0 : -4;
 }

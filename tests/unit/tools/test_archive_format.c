@@ -311,9 +311,8 @@ static void nothing_is_replaced_and_a_deletion_leaves_nothing(void)
     archive_close(a);
 }
 
-static int take_bytes(void *arg, struct span bytes, struct errmsg *why)
+static int take_bytes(void *arg, struct span bytes, struct errmsg *)
 {
-    (void)why;
     buf_bytes(arg, bytes.data, bytes.len);
     return 0;
 }

@@ -47,9 +47,8 @@ static void each_statement_has_its_answer(void)
     UNIT_INT(answer_to("SHOW SOURCES"), N_ANSWERS);
 }
 
-static void ask_for_source(struct run *r, struct server *s)
+static void ask_for_source(struct run *r, struct server *)
 {
-    (void)s;
     bool is_answered = run_sql(r, "SHOW SOURCE");
     UNIT_STR(rows_text(&r->rows, 0, SOURCE_Host), is_answered ? "db1" : "");
 }

@@ -29,11 +29,10 @@ struct cluster_search {
     size_t n;
 };
 
-static void archive_note_cluster(void *arg, const char *key, uint64_t size)
+static void archive_note_cluster(void *arg, const char *key, uint64_t)
 {
     struct cluster_search *search = arg;
     LOCAL_STR(name) = mem_printf("%.*s", (int)strcspn(key, "/"), key);
-    (void)size;
     if (strchr(key, '/') && layout_cluster_ok(name)) {
         buf_printf(&search->names, "%s%s", search->n++ ? ", " : "", name);
     }

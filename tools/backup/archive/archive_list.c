@@ -29,11 +29,10 @@ struct object_search {
     struct object_list *list;
 };
 
-static void archive_note_object(void *arg, const char *key, uint64_t size)
+static void archive_note_object(void *arg, const char *key, uint64_t)
 {
     const struct object_search *search = arg;
     struct object_list *list = search->list;
-    (void)size;
     if (list->n == list->room) {
         list->room = 2 * list->room + 16;
         list->items = mem_grow(list->items, list->room, sizeof *list->items);

@@ -160,11 +160,10 @@ int backup_get_manifest(struct archive *a, const char *id, struct backup_manifes
     return 0;
 }
 
-static void backup_collect_id(void *ids, const char *key, uint64_t size)
+static void backup_collect_id(void *ids, const char *key, uint64_t)
 {
     const char *slash = strrchr(key, '/'), *name = slash ? slash + 1 : key;
     struct backup_id id = {""};
-    (void)size;
     snprintf(id.text, sizeof id.text, "%.*s", BACKUP_ID_SIZE - 1, name);
     if (backup_id_is_valid(id.text) && strcmp(name + BACKUP_ID_SIZE - 1, ".zst") == 0) {
         buf_bytes(ids, &id, sizeof id);

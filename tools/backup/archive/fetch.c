@@ -26,9 +26,8 @@ static int fetch_write(void *arg, struct span bytes, struct errmsg *em)
     return new_file_write(arg, bytes, em) ? E_IO : 0; /* not a code that means damage */
 }
 
-static int fetch_add_to_sum(void *arg, struct span bytes, struct errmsg *em)
+static int fetch_add_to_sum(void *arg, struct span bytes, struct errmsg *)
 {
-    (void)em;
     *(uint32_t *)arg = crc32c_of(*(uint32_t *)arg, bytes.data, bytes.len);
     return 0;
 }

@@ -18,10 +18,9 @@
 
 enum { PUT_ATTEMPTS = 5, DEPTH_MAX = 16 /* folders; ends a loop of symbolic links */ };
 
-static int dir_open(struct remote *r, const char *place, const struct archive_access *access,
+static int dir_open(struct remote *r, const char *place, const struct archive_access *,
                     struct errmsg *em)
 {
-    (void)access;
     if (!place[strspn(place, "/")] || strchr(place, '?')) {
         return err_set(em, E_INVALID, "invalid URL: file:// takes a directory, and no parameters");
     }

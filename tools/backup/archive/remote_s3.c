@@ -119,9 +119,8 @@ static size_t s3_on_send(char *to, size_t size, size_t count, void *arg)
 }
 
 /* libcurl sends the body again if the service has closed an idle connection. */
-static int s3_on_seek(void *arg, curl_off_t offset, int origin)
+static int s3_on_seek(void *, curl_off_t, int)
 {
-    (void)arg, (void)offset, (void)origin;
     /* libcurl wants to repeat a PUT whose connection has died. The object may be there by now, so
      * only s3_put may repeat it: that asks first. */
     return CURL_SEEKFUNC_FAIL;
@@ -165,11 +164,9 @@ static size_t s3_on_header(char *data, size_t size, size_t count, void *arg)
     return size * count;
 }
 
-static int s3_on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_off_t up_total,
-                          curl_off_t up)
+static int s3_on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
 {
     struct s3_request *q = arg;
-    (void)down_total, (void)down, (void)up_total, (void)up;
     if (!remote_goes_on(q->remote)) {
         q->answer.stopped = E_CANCELED;
     } else if (!q->answer.stopped &&

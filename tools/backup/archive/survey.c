@@ -84,11 +84,9 @@ void survey_free(struct survey *s)
 
 /* ---- one file ---- */
 
-int survey_describe(const void *arg, struct archive *a, struct surveyed_file *file,
-                    struct errmsg *em)
+int survey_describe(const void *, struct archive *a, struct surveyed_file *file, struct errmsg *em)
 {
     struct layout_object description = {.kind = LAYOUT_DESCRIPTION, .name = file->name};
-    (void)arg;
     int rv = archive_get_closed(a, &file->name, &file->file, em);
     if (rv != E_NOTFOUND) {
         return survey_note_result(a, file, &description, rv, em);

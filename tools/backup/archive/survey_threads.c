@@ -26,9 +26,8 @@ struct crew_member {
 
 static atomic_bool is_canceled;
 
-void survey_cancel(int signal)
+void survey_cancel(int)
 {
-    (void)signal;
     is_canceled = true;
 }
 

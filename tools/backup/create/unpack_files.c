@@ -242,9 +242,8 @@ static bool matches_any(const char *const *patterns, const char *name)
     return *patterns;
 }
 
-static int remove_option_file(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_option_file(const char *path, const struct stat *, int type, struct FTW *ftw)
 {
-    (void)st;
     return type == FTW_F && matches_any(OPTION_FILES, path + ftw->base) ? unlink(path) : 0;
 }
 
@@ -322,9 +321,8 @@ bool unpack_files(struct run *r, const struct unpack_options *o, struct unpacked
     return unpack_prepare(r, o, u) && unpack_remove_all_but_data(r, dir, user, &u->manifest, true);
 }
 
-static int sync_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int sync_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st, (void)type, (void)ftw;
     progress_show(0, 0, "writing the data to disk");
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     int failure = fd < 0 || fsync(fd) ? errno : 0;

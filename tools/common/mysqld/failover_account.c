@@ -407,11 +407,10 @@ void rotate_accounts(struct run *r)
 
 /* ---- an account of the operator ---- */
 
-static void existing_check_server(struct run *r, const char *address, void *arg)
+static void existing_check_server(struct run *r, const char *address, void *)
 {
     LOCAL_SERVER(s);
     LOCAL_BUF(faults, RUN_TEXT_MAX);
-    (void)arg;
     server_open(r, &s, address);
     put_missing_privileges(r, &s, &faults);
     if (faults.len) {

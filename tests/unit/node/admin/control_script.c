@@ -213,10 +213,9 @@ static void on_leading(void *owner, bool leading)
     }
 }
 
-static void on_applied(void *owner, const struct state_effect *effect)
+static void on_applied(void *owner, const struct state_effect *)
 {
     struct node_run *run = owner;
-    (void)effect;
     sql_wait_applied(&run->control);
     if (run->started && cluster_leading(run->cluster)) {
         passwords_keep_up(&run->control);
@@ -333,10 +332,9 @@ static void serve_closed(void *arg)
     close_when_answered(run);
 }
 
-static void node_run_stop(struct sim_process *process, void *arg)
+static void node_run_stop(struct sim_process *process, void *)
 {
     struct node_run *run = sim_process_get(process);
-    (void)arg;
     env_timer_close(&run->busy);
     failover_stop(run->control.failover);
     monitor_stop(run->control.monitor);
@@ -345,10 +343,8 @@ static void node_run_stop(struct sim_process *process, void *arg)
     serve_close(run->serve, serve_closed, run);
 }
 
-static void node_run_gone(struct sim_host *host, bool crashed, void *arg)
+static void node_run_gone(struct sim_host *, bool, void *arg)
 {
-    (void)host;
-    (void)crashed;
     ((struct control_script *)arg)->gone = true;
 }
 

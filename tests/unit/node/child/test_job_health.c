@@ -5,9 +5,8 @@
 
 static uint64_t now = 1000 * ENV_S;
 
-static uint64_t read_clock(struct env *env)
+static uint64_t read_clock(struct env *)
 {
-    (void)env;
     return now;
 }
 

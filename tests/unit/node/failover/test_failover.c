@@ -21,17 +21,15 @@ static struct world w;
 static struct source_sim_options *master;
 static char answer[512];
 
-static void answered(void *arg, const char *error)
+static void answered(void *, const char *error)
 {
-    (void)arg;
     if (!answer[0]) {
         snprintf(answer, sizeof answer, "%s", error ? error : "OK");
     }
 }
 
-static bool is_answered(struct world *world)
+static bool is_answered(struct world *)
 {
-    (void)world;
     return answer[0];
 }
 

@@ -816,11 +816,9 @@ static void fake_readable(void *owner, const uint8_t *data, size_t n)
     }
 }
 
-static void fake_closed(void *owner, int code, const char *why)
+static void fake_closed(void *owner, int, const char *)
 {
     struct client_run *t = owner;
-    (void)code;
-    (void)why;
     fake_drop(&t->fake);
 }
 
@@ -1031,9 +1029,8 @@ static void only_what_nobody_else_has_is_errant(void)
 static uint64_t clock_now;
 static struct env_timer *second;
 
-static uint64_t tell_now(struct env *env)
+static uint64_t tell_now(struct env *)
 {
-    (void)env;
     return clock_now;
 }
 
@@ -1042,10 +1039,8 @@ static void keep_timer(struct env_timer *timer)
     second = timer;
 }
 
-static void start_timer(struct env_timer *timer, uint64_t delay)
+static void start_timer(struct env_timer *, uint64_t)
 {
-    (void)timer;
-    (void)delay;
 }
 
 /* The log grows by 100 bytes each second for two days. */

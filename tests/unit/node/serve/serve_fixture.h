@@ -312,10 +312,8 @@ static inline void client_connected(void *owner)
     client_flush(owner);
 }
 
-static inline void client_closed(void *owner, int code, const char *why)
+static inline void client_closed(void *owner, int, const char *)
 {
-    (void)code;
-    (void)why;
     ((struct client *)owner)->closed = true;
 }
 

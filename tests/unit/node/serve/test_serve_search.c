@@ -35,9 +35,8 @@ static void expect_start(struct sql_session *session, const char *clause, const 
     sql_vars_free(from_loop);
 }
 
-static void ignore_change(struct store_sub *files)
+static void ignore_change(struct store_sub *)
 {
-    (void)files;
 }
 
 static void note_left(struct store_sub *files)
@@ -81,10 +80,8 @@ static void the_statement_finds_places(void)
     node_end();
 }
 
-static void count_reader(void *arg, const struct serve_replica *replica, bool settled,
-                         bool departed)
+static void count_reader(void *arg, const struct serve_replica *, bool, bool)
 {
-    (void)replica, (void)settled, (void)departed;
     ++*(unsigned *)arg;
 }
 

@@ -8,9 +8,8 @@
 static uint8_t last[200]; /* the newest packet from the server */
 static size_t last_len, packets;
 
-static void keep(struct client *c, const struct packet *p)
+static void keep(struct client *, const struct packet *p)
 {
-    (void)c;
     packets++;
     last_len = p->len < sizeof last ? p->len : sizeof last;
     memcpy(last, p->data, last_len);

@@ -60,11 +60,10 @@ static struct view *new_view(void)
     return v;
 }
 
-static void node_start(struct sim_process *process, struct env *env, void *arg)
+static void node_start(struct sim_process *process, struct env *env, void *)
 {
     struct errmsg em = {""};
     struct node *node = mem_new(sizeof *node);
-    (void)arg;
     sim_process_set(process, node);
     node->process = process;
     node->config.workers = 3;
@@ -98,10 +97,9 @@ static void serve_closed(void *arg)
     store_close(node->store, store_closed, node);
 }
 
-static void node_stop(struct sim_process *process, void *arg)
+static void node_stop(struct sim_process *process, void *)
 {
     struct node *node = sim_process_get(process);
-    (void)arg;
     serve_close(node->serve, serve_closed, node);
 }
 
@@ -211,10 +209,8 @@ static void connected(void *owner)
     flush(owner);
 }
 
-static void closed(void *owner, int code, const char *why)
+static void closed(void *owner, int, const char *)
 {
-    (void)code;
-    (void)why;
     ((struct client *)owner)->closed = true;
 }
 
@@ -262,9 +258,8 @@ struct world {
     struct crowd crowd;
 };
 
-static void fail(void *arg, const char *text)
+static void fail(void *, const char *text)
 {
-    (void)arg;
     fprintf(stderr, "%s\n", text);
     UNIT_TRUE(!"the simulator saw a failure");
 }

@@ -20,9 +20,8 @@ struct rig {
     struct admin_sim *admin;
 };
 
-static void failure(void *arg, const char *text)
+static void failure(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
 }
 

@@ -18,15 +18,13 @@
 
 /* ---- an env with a clock and random numbers, a session, a view ---- */
 
-static uint64_t fake_wall(struct env *env)
+static uint64_t fake_wall(struct env *)
 {
-    (void)env;
     return 1795208715000000ull;
 }
 
-static void fake_random(struct env *env, void *data, size_t n)
+static void fake_random(struct env *, void *data, size_t n)
 {
-    (void)env;
     memset(data, 0x5a, n);
 }
 

@@ -68,9 +68,8 @@ static struct {
 } got[PACKETS];
 static size_t n_got;
 
-static void keep(struct client *c, const struct packet *p)
+static void keep(struct client *, const struct packet *p)
 {
-    (void)c;
     UNIT_REQUIRE(n_got < PACKETS);
     got[n_got].n = p->len;
     memcpy(got[n_got++].data, p->data, p->len < PACKET_SIZE ? p->len : PACKET_SIZE);
@@ -253,9 +252,8 @@ static void many_statements_in_one_text(void)
 
 static size_t ends, more;
 
-static void count_ends(struct client *c, const struct packet *p)
+static void count_ends(struct client *, const struct packet *p)
 {
-    (void)c;
     if (p->len < 9 && p->data[0] == 0xfe) { /* the packet that ends the rows */
         ends++;
         more += (p->data[3] | (unsigned)p->data[4] << 8) & STATUS_MORE_RESULTS ? 1 : 0;

@@ -29,9 +29,8 @@ static inline size_t fd_count(void)
     return n;
 }
 
-static inline void gave_up(struct env_timer *timer)
+static inline void gave_up(struct env_timer *)
 {
-    (void)timer;
     timed_out = true;
     env_uv_stop(env);
 }
@@ -65,9 +64,8 @@ static inline void end(void)
     UNIT_UINT(fd_count(), fds_before);
 }
 
-static inline void after_pause(struct env_timer *timer)
+static inline void after_pause(struct env_timer *)
 {
-    (void)timer;
     env_uv_stop(env);
 }
 

@@ -126,9 +126,8 @@ static void posts_go_to_and_fro(void)
 }
 
 static bool inside_post;
-static void self_arrived(struct env_msg *msg)
+static void self_arrived(struct env_msg *)
 {
-    (void)msg;
     UNIT_TRUE(!inside_post);
     env_uv_stop(env);
 }
@@ -193,9 +192,8 @@ static void lazy_first(struct env_msg *msg)
     l->order = l->order * 10 + 1;
 }
 
-static void lazy_home(struct env_msg *msg)
+static void lazy_home(struct env_msg *)
 {
-    (void)msg;
     env_uv_stop(env);
 }
 

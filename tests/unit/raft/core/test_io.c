@@ -52,18 +52,16 @@ static void sent(void *owner, const struct raft_message *m)
 
 static const struct rio_handler handler = {.turned = turned, .send = sent};
 
-static void tick(struct raft_io *io)
+static void tick(struct raft_io *)
 {
-    (void)io;
     node.ticks++;
 }
 
 /* if set: gets the role of the second server while libraft receives a message */
 static int *role_seen;
 
-static void received(struct raft_io *io, struct raft_message *m)
+static void received(struct raft_io *, struct raft_message *m)
 {
-    (void)io;
     if (role_seen) {
         *role_seen = node.core.raft.configuration.servers[1].role;
     }
@@ -87,26 +85,22 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     UNIT_INT(io->start(io, 20, tick, received), 0);
 }
 
-static void closed(struct raft_io *io)
+static void closed(struct raft_io *)
 {
-    (void)io;
     struct sim_process *process = node.process;
     rio_free(node.rio);
     sim_exit(process);
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *, void *)
 {
-    (void)process;
-    (void)arg;
     rio_raft_io(node.rio)->close(rio_raft_io(node.rio), closed);
 }
 
 static const struct sim_program program = {start, stop, nullptr};
 
-static void failed(void *arg, const char *text)
+static void failed(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
     failures++;
 }
@@ -300,9 +294,8 @@ static void hasten_now(struct node *n)
     hastened = rio_start_election(n->rio);
 }
 
-static void store_gone(void *arg)
+static void store_gone(void *)
 {
-    (void)arg;
     store = nullptr;
 }
 
@@ -312,9 +305,8 @@ static void close_store(struct node *n)
     store_close(store, store_gone, nullptr);
 }
 
-static void put_done(struct raft_io_snapshot_put *req, int status)
+static void put_done(struct raft_io_snapshot_put *, int status)
 {
-    (void)req;
     put_status = status;
     put_over = true;
 }
@@ -639,9 +631,8 @@ static void grant_vote_in_term_7(struct node *n)
     UNIT_INT(io->send(io, &request, &m, nullptr), 0);
 }
 
-static bool something_was_sent(void *arg)
+static bool something_was_sent(void *)
 {
-    (void)arg;
     return node.sent > 0;
 }
 

@@ -28,9 +28,8 @@ enum { SEEDS = 5, DEAD_MOST_MS = 500, DEAD_MEDIAN_MS = 90, SILENT_MOST_MS = 1400
 static struct world w;
 static unsigned failures;
 
-static void failed(void *arg, const char *text)
+static void failed(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
     failures++;
 }
@@ -241,15 +240,13 @@ static void give(struct order *order, size_t node, void (*run)(struct env_msg *m
 
 static struct order commit, reading;
 
-static bool is_committed(struct world *world)
+static bool is_committed(struct world *)
 {
-    (void)world;
     return commit.status != 1;
 }
 
-static bool is_read(struct world *world)
+static bool is_read(struct world *)
 {
-    (void)world;
     return reading.status != 1;
 }
 
@@ -315,9 +312,8 @@ static struct {
     size_t asked;
 } answer;
 
-static void answered(void *arg, const char *error)
+static void answered(void *, const char *error)
 {
-    (void)arg;
     if (answer.answers++ == 0) {
         snprintf(answer.error, sizeof answer.error, "%s", error ? error : "");
         answer.leader = w.nodes[answer.asked].cluster
@@ -326,9 +322,8 @@ static void answered(void *arg, const char *error)
     }
 }
 
-static bool is_answered(struct world *world)
+static bool is_answered(struct world *)
 {
-    (void)world;
     return answer.answers > 0;
 }
 
@@ -1153,7 +1148,7 @@ static void a_disk_that_is_almost_full_is_told(void)
 /* ---- a member that takes no bytes ---- */
 
 /* libraft offers a member that does not answer far more bytes than may wait for it. */
-static void offer_many_entries(struct env_msg *msg)
+static void offer_many_entries(struct env_msg *)
 {
     static uint8_t bytes[512 << 10];
     struct world_node *leader = world_leader(&w);
@@ -1161,7 +1156,6 @@ static void offer_many_entries(struct env_msg *msg)
     struct raft_message append = {.type = RAFT_APPEND_ENTRIES,
                                   .server_id = other(leader) + 1,
                                   .append_entries = {.term = 1, .entries = &entry, .n_entries = 1}};
-    (void)msg;
     for (size_t sent = 0; sent < 4 * PEERS_PENDING_MAX; sent += sizeof bytes) {
         net_send(leader->cluster, &append);
         append.append_entries.prev_log_index++;

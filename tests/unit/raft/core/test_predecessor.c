@@ -16,9 +16,8 @@ struct node {
 
 static const char FIRST[] = "a:1/00000000000000aa";
 
-static void ignore_turn(void *owner)
+static void ignore_turn(void *)
 {
-    (void)owner;
 }
 
 static void start(struct sim_process *process, struct env *env, void *arg)
@@ -49,9 +48,8 @@ static void closed(void *arg)
     sim_exit(n->process);
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *, void *arg)
 {
-    (void)process;
     core_close(((struct node *)arg)->core, closed, arg);
 }
 

@@ -14,9 +14,8 @@
 static struct core core;
 static struct workaround workaround;
 
-static uint64_t term_of(const void *log, uint64_t index)
+static uint64_t term_of(const void *, uint64_t index)
 {
-    (void)log;
     return index;
 }
 

@@ -72,9 +72,8 @@ static bool send_frame(void *owner, uint64_t peer, struct buf *frame)
     return true;
 }
 
-static size_t peers(void *owner, uint64_t *ids, size_t max)
+static size_t peers(void *, uint64_t *ids, size_t max)
 {
-    (void)owner;
     UNIT_TRUE(max >= 2);
     ids[0] = LEADER;
     ids[1] = OTHER;
@@ -86,16 +85,13 @@ static const struct state *applied(void *owner)
     return ((struct rig *)owner)->here;
 }
 
-static const struct buf *own_manifest(void *owner, uint64_t index)
+static const struct buf *own_manifest(void *, uint64_t)
 {
-    (void)owner;
-    (void)index;
     return nullptr;
 }
 
-static void fetching(void *owner, uint64_t leader, uint64_t term)
+static void fetching(void *owner, uint64_t leader, uint64_t)
 {
-    (void)term;
     ((struct rig *)owner)->fetching = leader;
 }
 
@@ -104,9 +100,8 @@ static void whole(void *owner)
     ((struct rig *)owner)->whole = true;
 }
 
-static bool has_room(void *owner, uint64_t done, uint64_t missing, uint64_t next)
+static bool has_room(void *owner, uint64_t, uint64_t missing, uint64_t next)
 {
-    (void)done;
     UNIT_TRUE(next <= missing);
     return !((struct rig *)owner)->is_full;
 }
@@ -768,11 +763,8 @@ static void where_no_rate_is_set_a_fifth_of_what_goes_is_left(void)
     UNIT_TRUE(paced * 50 > all * 51 && paced * 10 < all * 14);
 }
 
-static void index_made(void *owner, const struct fetch_file *file, struct buf *index)
+static void index_made(void *, const struct fetch_file *, struct buf *)
 {
-    (void)owner;
-    (void)file;
-    (void)index;
 }
 
 static void piece_passed(void *owner, struct fetch_piece *piece)

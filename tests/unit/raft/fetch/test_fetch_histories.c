@@ -307,10 +307,8 @@ static bool send_frame(void *owner, uint64_t peer, struct buf *frame)
     return true;
 }
 
-static size_t peers(void *owner, uint64_t *ids, size_t max)
+static size_t peers(void *, uint64_t *ids, size_t)
 {
-    (void)owner;
-    (void)max;
     ids[0] = LEADER;
     ids[1] = OTHER;
     return 2;
@@ -322,18 +320,13 @@ static const struct state *applied(void *owner)
     return r->moments[r->here].state;
 }
 
-static const struct buf *own_manifest(void *owner, uint64_t index)
+static const struct buf *own_manifest(void *, uint64_t)
 {
-    (void)owner;
-    (void)index;
     return nullptr;
 }
 
-static void fetching(void *owner, uint64_t leader, uint64_t term)
+static void fetching(void *, uint64_t, uint64_t)
 {
-    (void)owner;
-    (void)leader;
-    (void)term;
 }
 
 /* fetch.c calls this again and again until the offer is taken. */

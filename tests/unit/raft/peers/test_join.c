@@ -21,27 +21,23 @@ static struct {
     unsigned answers[JOIN_NO + 1];
 } t;
 
-static void answered(void *owner, struct message_join_answer *answer)
+static void answered(void *, struct message_join_answer *answer)
 {
-    (void)owner;
     t.answers[answer->verdict]++;
 }
 
-static void start(struct sim_process *process, struct env *env, void *arg)
+static void start(struct sim_process *, struct env *env, void *)
 {
     struct join_options o = {.loop = env,
                              .request = {.id = 5, .incarnation = 7, .level = MESSAGE_LEVEL},
                              .pause_ms = PAUSE_MS,
                              .n = MEMBERS};
-    (void)process;
-    (void)arg;
     memcpy(o.addresses, addresses, sizeof addresses);
     t.join = join_open(&o, answered, nullptr);
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *process, void *)
 {
-    (void)arg;
     join_close(t.join);
     sim_exit(process);
 }

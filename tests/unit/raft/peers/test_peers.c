@@ -35,18 +35,16 @@ static unsigned failures;
 
 /* ---- the real side ---- */
 
-static void fill_hello(void *owner, uint64_t to, struct message_hello *hello)
+static void fill_hello(void *, uint64_t to, struct message_hello *hello)
 {
-    (void)owner;
     hello->level = MESSAGE_LEVEL;
     hello->from = hello->incarnation = 1;
     hello->to = to;
 }
 
-static bool admit(void *owner, const struct message_hello *hello, struct message_refusal *why)
+static bool admit(void *owner, const struct message_hello *, struct message_refusal *why)
 {
     struct side *s = owner;
-    (void)hello;
     snprintf(why->text, sizeof why->text, "%s", s->reason);
     return !s->reason[0];
 }
@@ -68,27 +66,23 @@ static void up(void *owner, uint64_t id)
     s->welcomed++;
 }
 
-static void refused(void *owner, uint64_t id, const struct message_refusal *why)
+static void refused(void *owner, uint64_t, const struct message_refusal *why)
 {
     struct side *s = owner;
-    (void)id;
     s->refused++;
     s->refusal = *why;
 }
 
-static void message(void *owner, uint64_t id, enum message_kind kind, struct cur *body)
+static void message(void *owner, uint64_t id, enum message_kind, struct cur *)
 {
     struct side *s = owner;
-    (void)kind;
-    (void)body;
     UNIT_UINT(id, 2);
     s->messages++;
 }
 
-static void gone(void *owner, uint64_t id)
+static void gone(void *owner, uint64_t)
 {
     struct side *s = owner;
-    (void)id;
     s->gone++;
 }
 
@@ -137,10 +131,9 @@ static void peers_closed(void *arg)
     sim_exit(((struct side *)arg)->process);
 }
 
-static void stop(struct sim_process *process, void *arg)
+static void stop(struct sim_process *, void *arg)
 {
     struct side *s = arg;
-    (void)process;
     env_timer_close(&s->timer);
     peers_close(s->peers, peers_closed, s);
 }
@@ -149,9 +142,8 @@ static const struct sim_program program = {start, stop, nullptr};
 
 /* ---- the world ---- */
 
-static void failed(void *arg, const char *text)
+static void failed(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
     failures++;
 }
@@ -189,9 +181,8 @@ static struct {
     bool sent;
 } act;
 
-static void run_act(struct env_msg *msg)
+static void run_act(struct env_msg *)
 {
-    (void)msg;
     if (act.what == SEND) {
         act.sent = peers_send(side.peers, act.id, &act.b);
     } else if (act.what == SET) {

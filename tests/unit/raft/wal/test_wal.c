@@ -207,24 +207,20 @@ static void rig_start(struct sim_process *process, struct env *env, void *arg)
     }
 }
 
-static void rig_stop(struct sim_process *process, void *arg)
+static void rig_stop(struct sim_process *process, void *)
 {
-    (void)arg;
     sim_exit(process);
 }
 
-static void rig_gone(struct sim_host *host, bool crashed, void *arg)
+static void rig_gone(struct sim_host *, bool, void *arg)
 {
-    (void)host;
-    (void)crashed;
     ((struct rig *)arg)->alive = false;
 }
 
 static const struct sim_program rig_program = {rig_start, rig_stop, rig_gone};
 
-static void sim_failure(void *arg, const char *text)
+static void sim_failure(void *, const char *text)
 {
-    (void)arg;
     printf("# %s\n", text);
 }
 
@@ -408,10 +404,8 @@ static void ballots_start(struct sim_process *process, struct env *env, void *ar
     }
 }
 
-static void ballots_gone(struct sim_host *host, bool crashed, void *arg)
+static void ballots_gone(struct sim_host *, bool, void *arg)
 {
-    (void)host;
-    (void)crashed;
     ((struct ballots *)arg)->alive = false;
 }
 

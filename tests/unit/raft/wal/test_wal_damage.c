@@ -33,10 +33,9 @@ struct stage {
     bool over;
 };
 
-static void stage_start(struct sim_process *process, struct env *env, void *arg)
+static void stage_start(struct sim_process *, struct env *env, void *arg)
 {
     struct stage *stage = arg;
-    (void)process;
     (void)env_mkdir(env, "/d", nullptr);
     (void)env_sync_dir(env, "/", nullptr);
     stage->body(env, stage->host);
@@ -44,9 +43,8 @@ static void stage_start(struct sim_process *process, struct env *env, void *arg)
     sim_stop(stage->host);
 }
 
-static void stage_stop(struct sim_process *process, void *arg)
+static void stage_stop(struct sim_process *process, void *)
 {
-    (void)arg;
     sim_exit(process);
 }
 
@@ -271,7 +269,7 @@ static void wiped_end(struct env *env, struct sim_host *host)
 
 /* The log has one record in a segment without stamps. It also has a spare file of zeros, which
  * would look like damage in a segment with stamps. */
-static void spare_of_zeros(struct env *env, struct sim_host *host)
+static void spare_of_zeros(struct env *env, struct sim_host *)
 {
     static uint8_t bytes[WAL_SEGMENT], data[ENV_BLOCK];
     struct wal *wal;
@@ -279,7 +277,6 @@ static void spare_of_zeros(struct env *env, struct sim_host *host)
     struct errmsg em;
     struct env_file *file;
     bool torn;
-    (void)host;
     struct wal_header header = {.version = WAL_VERSION_UNSTAMPED, .epoch = 1, .write_no = 1};
     struct wal_head head = {.prev = wal_header_put(bytes, &header),
                             .epoch = 1,

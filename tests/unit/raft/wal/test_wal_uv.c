@@ -18,11 +18,8 @@
 
 enum { ENTRIES = 40, BIG = 1 << 20 };
 
-static int drop(const char *path, const struct stat *st, int flag, struct FTW *ftw)
+static int drop(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)flag;
-    (void)ftw;
     return remove(path);
 }
 
