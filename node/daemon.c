@@ -40,13 +40,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    TRANSFER_S = 1, /* seconds that a leader waits at most for its successor before it stops */
-    TRANSFER_LOOK_MS = 5, /* milliseconds between two checks whether another node leads */
-    /* seconds after the start until clients from the network are admitted, unless this node leads
-     * earlier */
-    ADMIT_AFTER_S = 2
-};
+/* seconds that a leader waits at most for its successor before it stops */
+constexpr int TRANSFER_S = 1;
+constexpr int TRANSFER_LOOK_MS = 5; /* milliseconds between two checks whether another node leads */
+/* seconds after the start until clients from the network are admitted, unless this node leads
+ * earlier */
+constexpr int ADMIT_AFTER_S = 2;
 
 struct daemon {
     struct env *loop;

@@ -8,7 +8,9 @@
 
 #include <malloc.h>
 
-enum { LOOK_S = 5, QUIET_ENTRIES = 128 /* in LOOK_S seconds */, QUIET_BYTES = 512 << 10 };
+constexpr int LOOK_S = 5;
+constexpr int QUIET_ENTRIES = 128; /* in LOOK_S seconds */
+constexpr int QUIET_BYTES = 512 << 10;
 
 static struct {
     const struct control *control;

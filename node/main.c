@@ -36,7 +36,7 @@
     "holdfastd: --force-new-cluster needs --data-dir; --data-dir and --yes are only valid with it. A running node takes its data directory from the configuration\n"
 /* clang-format on */
 
-enum { EXIT_BAD_START = 2 };
+constexpr int EXIT_BAD_START = 2;
 
 struct program {
     struct env *env;

@@ -17,7 +17,9 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { LOOK_S = 2, COUNT_EVERY_S = 60, ALMOST_FULL_EVERY_S = 10 };
+constexpr int LOOK_S = 2;
+constexpr int COUNT_EVERY_S = 60;
+constexpr int ALMOST_FULL_EVERY_S = 10;
 
 static struct {
     struct control *control;

@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { STATUS_SIZE = 600 };
+constexpr int STATUS_SIZE = 600;
 
 static struct {
     struct env *loop;

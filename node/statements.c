@@ -485,7 +485,7 @@ static const struct sql_row rows[] = {
      "HELP 'USER'"},
 };
 
-enum { N_ROWS = sizeof rows / sizeof *rows };
+constexpr int N_ROWS = sizeof rows / sizeof *rows;
 
 const struct sql_language SQL_LANGUAGE = {
     .rows = rows, .n_rows = N_ROWS, .names = &SQL_NAMES, .tell = sql_variable_tell};

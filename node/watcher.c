@@ -26,7 +26,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 500 }; /* between two checks whether holdfast-watch runs as it should */
+constexpr int LOOK_MS = 500; /* between two checks whether holdfast-watch runs as it should */
 
 static struct {
     struct env *loop;

@@ -18,13 +18,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    PATH_BYTES = 4096,
-    /* the followers are told of a commit with a delay if it comes within this time of the last
-     * one */
-    OFTEN_MS = 3,
-    TELL_MS = 2 /* max time of that delay; a new entry may tell the followers meanwhile */
-};
+constexpr int PATH_BYTES = 4096;
+/* the followers are told of a commit with a delay if it comes within this time of the last
+ * one */
+constexpr int OFTEN_MS = 3;
+/* max time of that delay; a new entry may tell the followers meanwhile */
+constexpr int TELL_MS = 2;
 
 /* ---- reacting to libraft ---- */
 

@@ -21,7 +21,8 @@
 
 struct cluster;
 
-enum { CLUSTER_SITE_SIZE = SITE_SIZE, CLUSTER_LOSS_SIZE = 400 };
+constexpr int CLUSTER_SITE_SIZE = SITE_SIZE;
+constexpr int CLUSTER_LOSS_SIZE = 400;
 
 enum cluster_role {
     CLUSTER_VOTER,
@@ -333,7 +334,7 @@ void cluster_answer_holder(struct cluster *cluster, uint64_t ticket, struct buf 
  * (cluster_infos: polled), after CLUSTER_POLL_S seconds, or when the cluster closes. It is never
  * called inside the call. Returns the number of the round: see `answered` in cluster_member_info.
  */
-enum { CLUSTER_POLL_S = 2 };
+constexpr int CLUSTER_POLL_S = 2;
 uint64_t cluster_poll(struct cluster *cluster, void (*done)(void *arg), void *arg);
 
 /* Calls done(arg, 0) when everything that was committed before this call is applied here and is in

@@ -11,15 +11,13 @@
 
 #include <string.h>
 
-enum {
-    ASK_S = 60,     /* time limit for the leader's answer */
-    ASK_NODE_S = 2, /* time limit for the answer to a question for one specific member */
-    /* a question waits at most this long until its receiver is known and reachable */
-    LEADER_WAIT_S = 3,
-    ASK_LOOK_MS = 20, /* time between two checks of the open questions */
-    FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX,
-    ASK_MAX = 4 << 20 /* maximum bytes of a question or an answer */
-};
+constexpr int ASK_S = 60;     /* time limit for the leader's answer */
+constexpr int ASK_NODE_S = 2; /* time limit for the answer to a question for one specific member */
+/* a question waits at most this long until its receiver is known and reachable */
+constexpr int LEADER_WAIT_S = 3;
+constexpr int ASK_LOOK_MS = 20; /* time between two checks of the open questions */
+constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
+constexpr int ASK_MAX = 4 << 20; /* maximum bytes of a question or an answer */
 
 struct question {
     struct question *next;

@@ -15,15 +15,15 @@
 
 #include "protocol/base/mem.h"
 
-enum {
-    NS_PER_US = 1000,
-    FRESH_S = 3,          /* an older report, or answer of the source, does not count */
-    LOG_STALL_MS = 1000,  /* a write to the log that takes longer has stalled */
-    FILES_STALL_S = 10,   /* the same for the binlog files, which are synced in large pieces */
-    FILES_LOOK_S = 1,     /* time between two checks of the binlog files */
-    MARGIN_US = 5000,     /* smaller differences are noise */
-    TIME_MAX_US = 1 << 30 /* reported times are cut to this, so that sums cannot overflow */
-};
+constexpr int NS_PER_US = 1000;
+constexpr int FRESH_S = 3;         /* an older report, or answer of the source, does not count */
+constexpr int LOG_STALL_MS = 1000; /* a write to the log that takes longer has stalled */
+/* the same for the binlog files, which are synced in large pieces */
+constexpr int FILES_STALL_S = 10;
+constexpr int FILES_LOOK_S = 1; /* time between two checks of the binlog files */
+constexpr int MARGIN_US = 5000; /* smaller differences are noise */
+/* reported times are cut to this, so that sums cannot overflow */
+constexpr int TIME_MAX_US = 1 << 30;
 
 struct costs {
     uint64_t drain_began; /* when storage was last asked to say that it has written everything */

@@ -18,21 +18,20 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-enum {
-    STEP_MS =
-        100, /* voters ask for votes this long after each other, plus the time for an election */
-    DISK_MAX_MS = 2000, /* a slower disk makes no timer longer */
-    BUSY_MS = 2,        /* if an election cannot begin now, try again after this time */
-    TRIES = 100,        /* maximum number of tries; after that, libraft's own timeout applies */
-    JITTER_MS = 25,     /* a smaller increase of one round trip says nothing about the distance */
-    DOUBLINGS = 2,      /* how often the pause between two tries doubles */
-    /* a node that finds the leader silent waits this long, so that the others notice it too */
-    SILENCE_SPREAD_MS = 50,
-    /* If this node did not check for the leader's silence for this long, it was itself stopped or
-     * busy. Messages of the leader may then be waiting to be read, so the leader does not count as
-     * silent yet. */
-    LOOKS_MS = 4 * CALM_TICK_MS
-};
+/* voters ask for votes this long after each other, plus the time for an election */
+constexpr int STEP_MS = 100;
+constexpr int DISK_MAX_MS = 2000; /* a slower disk makes no timer longer */
+constexpr int BUSY_MS = 2;        /* if an election cannot begin now, try again after this time */
+constexpr int TRIES = 100; /* maximum number of tries; after that, libraft's own timeout applies */
+/* a smaller increase of one round trip says nothing about the distance */
+constexpr int JITTER_MS = 25;
+constexpr int DOUBLINGS = 2; /* how often the pause between two tries doubles */
+/* a node that finds the leader silent waits this long, so that the others notice it too */
+constexpr int SILENCE_SPREAD_MS = 50;
+/* If this node did not check for the leader's silence for this long, it was itself stopped or
+ * busy. Messages of the leader may then be waiting to be read, so the leader does not count as
+ * silent yet. */
+constexpr int LOOKS_MS = 4 * CALM_TICK_MS;
 
 struct election {
     struct cluster *cluster;

@@ -19,7 +19,7 @@
 
 /* While more bytes than this are in flight to a member, it is sent neither pieces of binlog files
  * nor requests for such pieces. Otherwise they would delay the heartbeats. */
-enum { SEND_MAX = 1 << 20 };
+constexpr int SEND_MAX = 1 << 20;
 
 struct installing {
     struct cluster *cluster;

@@ -8,16 +8,15 @@
 
 #include "protocol/base/mem.h"
 
-enum {
-    SAMPLE_MS = 1000,
-    LINGER_S = 3, /* a resource counts as saturated for this long after the last such sample */
-    /* The event loop or the disk is saturated if it is busy for this share of the time. */
-    BUSY_PERCENT = 75,
-    /* The processor is also saturated if the event loop waits for it for this share of the time. */
-    WAITING_PERCENT = 25,
-    QUEUE_BYTES = 256 << 10, /* at least this much is on its way on a saturated link */
-    QUEUE_MS = 25            /* a message waits this long on a saturated link */
-};
+constexpr int SAMPLE_MS = 1000;
+/* a resource counts as saturated for this long after the last such sample */
+constexpr int LINGER_S = 3;
+/* The event loop or the disk is saturated if it is busy for this share of the time. */
+constexpr int BUSY_PERCENT = 75;
+/* The processor is also saturated if the event loop waits for it for this share of the time. */
+constexpr int WAITING_PERCENT = 25;
+constexpr int QUEUE_BYTES = 256 << 10; /* at least this much is on its way on a saturated link */
+constexpr int QUEUE_MS = 25;           /* a message waits this long on a saturated link */
 
 /* The times are sums since the start of the process, in ns. */
 struct load_sample {

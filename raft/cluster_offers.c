@@ -12,12 +12,12 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
 
-enum {
-    MANIFESTS = 16, /* libraft makes about one offer a second to each member that needs one */
-    MANIFEST_S = 5,
-    RETURN_S = 60, /* after its last offer, a member has this long to catch up from the log */
-    REPORT_S = 3   /* a member whose last report is older than this counts as hung */
-};
+/* libraft makes about one offer a second to each member that needs one */
+constexpr int MANIFESTS = 16;
+constexpr int MANIFEST_S = 5;
+/* after its last offer, a member has this long to catch up from the log */
+constexpr int RETURN_S = 60;
+constexpr int REPORT_S = 3; /* a member whose last report is older than this counts as hung */
 
 struct offers {
     struct offered_manifest {

@@ -17,14 +17,12 @@
 
 #include <string.h>
 
-enum {
-    FAR_MS = 10,
-    /* Smaller entries show the latency, and not the rate. If a link or a disk cannot keep up with
-     * them, they grow to this size, because transactions wait meanwhile. */
-    LARGE_BYTES = 64 << 10,
-    SLOW_NS_PER_BYTE = 10, /* 100 MB/s */
-    RECENT_ENTRIES = 16    /* the rate is an average over about this many large entries */
-};
+constexpr int FAR_MS = 10;
+/* Smaller entries show the latency, and not the rate. If a link or a disk cannot keep up with
+ * them, they grow to this size, because transactions wait meanwhile. */
+constexpr int LARGE_BYTES = 64 << 10;
+constexpr int SLOW_NS_PER_BYTE = 10; /* 100 MB/s */
+constexpr int RECENT_ENTRIES = 16;   /* the rate is an average over about this many large entries */
 
 void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns)
 {

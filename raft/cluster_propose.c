@@ -17,7 +17,7 @@
 #include <string.h>
 
 /* max proposals that libraft has got and not applied yet */
-enum { FLYING_MAX = CORE_PROPOSALS / 2 };
+constexpr int FLYING_MAX = CORE_PROPOSALS / 2;
 
 /* An entry that was given to cluster_propose, and the callback for its outcome. */
 struct proposal {

@@ -33,11 +33,11 @@
 
 #include <stdio.h>
 
-enum {
-    FRESH_S = 3, /* a member that reports itself as the leader counts as the leader for this long */
-    READ_MS = 1000,
-    SUM_MS = 500 /* least time between two reports to a member that have the state_files_sum */
-};
+/* a member that reports itself as the leader counts as the leader for this long */
+constexpr int FRESH_S = 3;
+constexpr int READ_MS = 1000;
+/* least time between two reports to a member that have the state_files_sum */
+constexpr int SUM_MS = 500;
 
 struct waiters { /* callers that wait for new reports of other members */
     struct cluster *cluster;

@@ -26,7 +26,7 @@
 
 #include <limits.h>
 
-enum { WAL_BLOCK = 4096 };
+constexpr int WAL_BLOCK = 4096;
 
 #define SNAPSHOT_BYTES (16ull << 20) /* default for the log bytes between two snapshots */
 /* The most log bytes that are kept for a slow member. They are in memory, too. A member that is
@@ -34,17 +34,18 @@ enum { WAL_BLOCK = 4096 };
 #define KEEP_BYTES (64ull << 20)
 /* The leader keeps this many times as much for a member that is about to finish such a fetch, but
  * only in memory. At 100 MB/s, that gives the member five seconds to install its last snapshot. */
-enum { RETURNING_FACTOR = RETURNING_LOG_MAX / KEEP_BYTES };
+constexpr int RETURNING_FACTOR = RETURNING_LOG_MAX / KEEP_BYTES;
 #define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
 
 /* A sixteenth of SNAPSHOT_BYTES is not worth a snapshot: 1 MiB, or 256 small commits. The cluster
  * is quiet if its log needs longer for that than it would at QUIET_RATE: ten seconds. */
-enum { QUIET_DIVISOR = 16, QUIET_RATE = 100 << 10 /* bytes per second */ };
+constexpr int QUIET_DIVISOR = 16;
+constexpr int QUIET_RATE = 100 << 10; /* bytes per second */
 
 /* So many snapshots in a row may stay in memory. The log on disk has spare files for that. */
-enum { IN_MEMORY_MAX = 7 };
+constexpr int IN_MEMORY_MAX = 7;
 
-enum { KEEP_MARKS = 64 }; /* the log's size is remembered for this many recent snapshots */
+constexpr int KEEP_MARKS = 64; /* the log's size is remembered for this many recent snapshots */
 
 struct snapshots {
     /* `every`: take a snapshot when the log has grown by this many bytes. `keep`: max bytes of the

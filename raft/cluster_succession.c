@@ -30,31 +30,31 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum {
-    LOOK_MS = 100,
-    HUNG_MS = 500,           /* the leader's write is this much later than those of a majority */
-    SOURCE_SUSPECT_MS = 900, /* after this silence of the source, ask the others for new reports */
-    SOURCE_LOST_MS = 1000,
-    ASIDE_MS = 15000, /* a voter whose watchdog has handed over leaves this long for a failover */
-    SOURCE_ASK_MS = 3000, /* after this silence, the reports of each second are enough */
-    /* Another voter has to be faster for this many ms, divided by its advantage in ms: 3 s for an
-     * advantage of 33 ms. */
-    PROOF = 100 * 1000,
-    PROOF_MIN_MS = 1500,
-    HOLD_FIRST_S = 5,
-    HOLD_DOUBLINGS = 6,  /* up to 320 s */
-    HOLD_FORGET_S = 900, /* the doublings are forgotten after this long without a move */
-    CAUGHT_UP_MS =
-        500, /* a voter has caught up if it has what the log had one or two such times ago */
-    /* The next leader reads an unfinished transaction again from its start. So do not move the lead
-     * for speed in the middle of one that has this many bytes already. */
-    LARGE_TRANSACTION = 16 << 20,
-    /* For the same reason the leader waits a second longer for its disk for each 16 MiB of that
-     * transaction. Otherwise a disk that is merely busy with it might make it start over for ever.
-     */
-    HUNG_EXTRA_MAX_S = 30,
-    HUNG_EXTRA_FOR_POOL_S = 10
-};
+constexpr int LOOK_MS = 100;
+constexpr int HUNG_MS = 500; /* the leader's write is this much later than those of a majority */
+/* after this silence of the source, ask the others for new reports */
+constexpr int SOURCE_SUSPECT_MS = 900;
+constexpr int SOURCE_LOST_MS = 1000;
+/* a voter whose watchdog has handed over leaves this long for a failover */
+constexpr int ASIDE_MS = 15000;
+constexpr int SOURCE_ASK_MS = 3000; /* after this silence, the reports of each second are enough */
+/* Another voter has to be faster for this many ms, divided by its advantage in ms: 3 s for an
+ * advantage of 33 ms. */
+constexpr int PROOF = 100 * 1000;
+constexpr int PROOF_MIN_MS = 1500;
+constexpr int HOLD_FIRST_S = 5;
+constexpr int HOLD_DOUBLINGS = 6;  /* up to 320 s */
+constexpr int HOLD_FORGET_S = 900; /* the doublings are forgotten after this long without a move */
+/* a voter has caught up if it has what the log had one or two such times ago */
+constexpr int CAUGHT_UP_MS = 500;
+/* The next leader reads an unfinished transaction again from its start. So do not move the lead
+ * for speed in the middle of one that has this many bytes already. */
+constexpr int LARGE_TRANSACTION = 16 << 20;
+/* For the same reason the leader waits a second longer for its disk for each 16 MiB of that
+ * transaction. Otherwise a disk that is merely busy with it might make it start over for ever.
+ */
+constexpr int HUNG_EXTRA_MAX_S = 30;
+constexpr int HUNG_EXTRA_FOR_POOL_S = 10;
 
 struct succession {
     struct cluster *cluster;
@@ -202,7 +202,7 @@ static bool has_overtaken(const struct cluster *c, const struct successor *s,
  * make each leader in turn give up. */
 static uint64_t hung_limit(const struct cluster *c, const struct successor *to)
 {
-    enum { WRITES_OF_A_SNAPSHOT = 8 };
+    constexpr int WRITES_OF_A_SNAPSHOT = 8;
     uint64_t extra = unfinished_bytes(c) / LARGE_TRANSACTION * ENV_S +
                      WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed) * 1000 +
                      (source_has_thread_pool(c) ? HUNG_EXTRA_FOR_POOL_S * ENV_S : 0);

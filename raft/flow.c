@@ -32,16 +32,16 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-enum {
-    UNSTORED_MAX = 16 << 20, /* bytes that were sent to a member and are not on its disk yet */
-    /* Entries stop at this many queued bytes, so that there is always room for other messages. */
-    QUEUED_MAX = PEERS_PENDING_MAX / 2,
-    REPEAT_MS = HEARTBEAT_MS / 4, /* so each of libraft's heartbeats is answered */
-    HOLD_MS = 2, /* the least time between two batches for a member that no commit waits for */
-    HOLD_BYTES = 64 << 10, /* a batch of this size is sent at once */
-    MARKS = CORE_WINDOW + 1,
-    FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
-};
+/* bytes that were sent to a member and are not on its disk yet */
+constexpr int UNSTORED_MAX = 16 << 20;
+/* Entries stop at this many queued bytes, so that there is always room for other messages. */
+constexpr int QUEUED_MAX = PEERS_PENDING_MAX / 2;
+constexpr int REPEAT_MS = HEARTBEAT_MS / 4; /* so each of libraft's heartbeats is answered */
+/* the least time between two batches for a member that no commit waits for */
+constexpr int HOLD_MS = 2;
+constexpr int HOLD_BYTES = 64 << 10; /* a batch of this size is sent at once */
+constexpr int MARKS = CORE_WINDOW + 1;
+constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
 
 struct run {
     struct cluster *cluster;

@@ -25,11 +25,9 @@
     "node %" PRIu64 " was recovered as a new cluster, which has replaced the source: node %" PRIu64 " must not run as a member of the old cluster %s. Its binlog files may have commits that the new cluster lacks. Save them, empty its data directory, and join the new cluster"
 /* clang-format on */
 
-enum {
-    FORM_MS = 200,    /* time between two formation messages to the same node */
-    REPORT_MS = 1000, /* time between two reports to the same member */
-    FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX
-};
+constexpr int FORM_MS = 200;    /* time between two formation messages to the same node */
+constexpr int REPORT_MS = 1000; /* time between two reports to the same member */
+constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
 
 struct net {
     struct cluster *cluster;

@@ -18,7 +18,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PATH_BYTES = 4096, RECORDS = 3 };
+constexpr int PATH_BYTES = 4096;
+constexpr int RECORDS = 3;
 
 /* ---- reading the log ---- */
 

@@ -20,11 +20,10 @@
 #define CACHE_ERROR_SUFFIX ".error"
 #define CACHE_INDEX UINT32_MAX /* in place of the number of a block */
 
-enum {
-    CACHE_BLOCK = 1 << 20, /* bytes; only the last block of a file is shorter */
-    CACHE_GROUP = 8,       /* blocks that can be downloaded together; a request never crosses one */
-    CACHE_SUM_SIZE = 4
-};
+constexpr int CACHE_BLOCK = 1 << 20; /* bytes; only the last block of a file is shorter */
+/* blocks that can be downloaded together; a request never crosses one */
+constexpr int CACHE_GROUP = 8;
+constexpr int CACHE_SUM_SIZE = 4;
 
 enum cache_use {
     CACHE_LOOKUP,  /* an iterator waits, and looks for its starting point */

@@ -19,14 +19,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    STREAK_READING = 2,     /* an iterator that has gone on to this many blocks reads on */
-    AHEAD_BYTES = 24 << 20, /* the most that an iterator asks for in advance */
-    AHEAD_REQUESTS = 16,    /* the same, as a number of requests */
-    CHECK_PART = 64 << 10,  /* bytes to read at once for a checksum */
-    POLL_MIN_US = 2000,     /* time until a waiting iterator looks again; it grows by half */
-    POLL_MAX_US = 200000
-};
+constexpr int STREAK_READING = 2; /* an iterator that has gone on to this many blocks reads on */
+constexpr int AHEAD_BYTES = 24 << 20; /* the most that an iterator asks for in advance */
+constexpr int AHEAD_REQUESTS = 16;    /* the same, as a number of requests */
+constexpr int CHECK_PART = 64 << 10;  /* bytes to read at once for a checksum */
+constexpr int POLL_MIN_US = 2000; /* time until a waiting iterator looks again; it grows by half */
+constexpr int POLL_MAX_US = 200000;
 
 /* The beginning of a group of blocks. */
 struct group {

@@ -23,10 +23,8 @@
 
 #define CHECKPOINT_MAGIC "HFCP"
 
-enum {
-    CHECKPOINT_VERSION = 3,
-    LIST_MAX = 1 << 30 /* max bytes of a list file */
-};
+constexpr int CHECKPOINT_VERSION = 3;
+constexpr int LIST_MAX = 1 << 30; /* max bytes of a list file */
 
 /* ---- the checkpoint ---- */
 

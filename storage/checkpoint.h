@@ -27,7 +27,8 @@
 struct buf;
 struct filelist;
 
-enum { CHECKPOINT_SIZE = 64, CHECKPOINT_FIRST_LIST = 1 };
+constexpr int CHECKPOINT_SIZE = 64;
+constexpr int CHECKPOINT_FIRST_LIST = 1;
 
 struct checkpoint {
     uint64_t index;

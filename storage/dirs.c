@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAME_MAX_BYTES = 255, ERA_DIGITS_MAX = 18 };
+constexpr int NAME_MAX_BYTES = 255;
+constexpr int ERA_DIGITS_MAX = 18;
 
 /* ---- names ---- */
 

@@ -22,19 +22,22 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KEY = 1, NEXT_NAME = 2, SAME_SET = 4, FOLLOWS = 8, ARCHIVED = 16, LOST = 32 };
+constexpr int KEY = 1;
+constexpr int NEXT_NAME = 2;
+constexpr int SAME_SET = 4;
+constexpr int FOLLOWS = 8;
+constexpr int ARCHIVED = 16;
+constexpr int LOST = 32;
 
-enum {
-    /* The list is stored in parts; each begins with a whole GTID set, and its other records have
-     * only the differences (patches). A part has at least PART_MIN files, unless a new era begins
-     * or the GTID set changes so much that a patch would be as long. After that it ends as soon as
-     * the records after the first one have twice the bytes of the first GTID set. It never has more
-     * than PART_MAX. */
-    PART_MIN = 128,
-    PART_MAX = 1024,
-    SET_MAX = 1 << 30, /* max bytes of one GTID set */
-    SIZE_MIN = 4       /* bytes of the smallest binlog file: the magic */
-};
+/* The list is stored in parts; each begins with a whole GTID set, and its other records have
+ * only the differences (patches). A part has at least PART_MIN files, unless a new era begins
+ * or the GTID set changes so much that a patch would be as long. After that it ends as soon as
+ * the records after the first one have twice the bytes of the first GTID set. It never has more
+ * than PART_MAX. */
+constexpr int PART_MIN = 128;
+constexpr int PART_MAX = 1024;
+constexpr int SET_MAX = 1 << 30; /* max bytes of one GTID set */
+constexpr int SIZE_MIN = 4;      /* bytes of the smallest binlog file: the magic */
 
 struct part {
     _Atomic unsigned refs;

@@ -38,7 +38,7 @@
 #include "protocol/base/err.h"
 #include "protocol/binlog/gtid.h"
 
-enum { FILELIST_NAME_SIZE = 256 };
+constexpr int FILELIST_NAME_SIZE = 256;
 
 struct filelist;
 

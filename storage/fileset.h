@@ -27,7 +27,7 @@
 struct store;
 struct gtid_set;
 
-enum { STORE_NAME_SIZE = 256 }; /* bytes of a file name, with its NUL */
+constexpr int STORE_NAME_SIZE = 256; /* bytes of a file name, with its NUL */
 
 /* ---- the list ---- */
 
@@ -99,7 +99,7 @@ void fileset_entry_drop(struct fileset_entry *entry);
 
 /* ---- subscription ---- */
 
-enum { SUB_PARTS = 4 };
+constexpr int SUB_PARTS = 4;
 
 struct store_sub {
     struct env *env;

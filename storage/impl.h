@@ -26,20 +26,18 @@
 
 #include <stdatomic.h>
 
-enum {
-    STORE_RUN = 1 << 20, /* max bytes of adjacent writes that are joined into one */
-    /* The low bits of the watermark are the offset, so a file may have 4 TiB. The other 22 bits are
-     * the running number (ordinal) of the file: enough for 4 million files during the life of a
-     * process. */
-    WATERMARK_OFFSET_BITS = 42,
-    STORE_WALK_MAX = 4 << 20, /* default of walk_max in struct store_options */
-    /* a rebuild of an index reads this many bytes of the binlog file, then lets other jobs run */
-    REBUILD_STEP = 1 << 20,
-    DAMAGED_MAX = 64, /* remember at most this many files whose index cannot be made */
-    DAMAGES_MAX = 16, /* the status lists at most this many damaged files */
-    PURGE_STEP = 4,   /* a purge unlinks this many files, then lets other jobs run */
-    OLDER_MAX = 64    /* max files that one store_find_older looks at */
-};
+constexpr int STORE_RUN = 1 << 20; /* max bytes of adjacent writes that are joined into one */
+/* The low bits of the watermark are the offset, so a file may have 4 TiB. The other 22 bits are
+ * the running number (ordinal) of the file: enough for 4 million files during the life of a
+ * process. */
+constexpr int WATERMARK_OFFSET_BITS = 42;
+constexpr int STORE_WALK_MAX = 4 << 20; /* default of walk_max in struct store_options */
+/* a rebuild of an index reads this many bytes of the binlog file, then lets other jobs run */
+constexpr int REBUILD_STEP = 1 << 20;
+constexpr int DAMAGED_MAX = 64; /* remember at most this many files whose index cannot be made */
+constexpr int DAMAGES_MAX = 16; /* the status lists at most this many damaged files */
+constexpr int PURGE_STEP = 4;   /* a purge unlinks this many files, then lets other jobs run */
+constexpr int OLDER_MAX = 64;   /* max files that one store_find_older looks at */
 
 enum job_kind {
     JOB_FILE,
@@ -242,7 +240,7 @@ void purge_finish(struct writer *w); /* completes a purge in progress at once */
 void purge_make_way(struct writer *w, const struct fileset_file *file);
 void writer_find_older(struct writer *w, struct store_age_search *older);
 
-enum { PURGE_NAMES_MAX = 1 << 30 }; /* max bytes of a text file with names */
+constexpr int PURGE_NAMES_MAX = 1 << 30; /* max bytes of a text file with names */
 /* Each era has a text file with the names of its binlog files (.index). This puts the correct
  * content of that file into `names` and returns its path; free the path with mem_free. Before the
  * call, *at is the number of the era's first binlog file. After it, *at is the number of the next

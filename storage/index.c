@@ -19,7 +19,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-enum { HEADER = 24, FLAG_VAGUE = 1 };
+constexpr int HEADER = 24;
+constexpr int FLAG_VAGUE = 1;
 
 char *index_path(const char *index_dir, uint64_t era, const char *name)
 {

@@ -56,20 +56,18 @@
 
 struct XXH3_state_s;
 
-enum {
-    INDEX_VERSION = 3,
-    /* The archive has this version, so that members write the same objects there, whichever version
-     * of Holdfast they run. */
-    INDEX_VERSION_WITHOUT_TABLES = 2,
-    INDEX_STEP = 64 << 10,
-    INDEX_BLOCK = 1 << 20,
-    INDEX_GROUP = 32, /* entries in a group */
-    /* an entry has a checksum (`tail`) of this many binlog bytes before the offset that it points
-     * to */
-    INDEX_TAIL = 64,
-    INDEX_HASH_SIZE = 16,
-    INDEX_MAX = 1 << 30
-};
+constexpr int INDEX_VERSION = 3;
+/* The archive has this version, so that members write the same objects there, whichever version
+ * of Holdfast they run. */
+constexpr int INDEX_VERSION_WITHOUT_TABLES = 2;
+constexpr int INDEX_STEP = 64 << 10;
+constexpr int INDEX_BLOCK = 1 << 20;
+constexpr int INDEX_GROUP = 32; /* entries in a group */
+/* an entry has a checksum (`tail`) of this many binlog bytes before the offset that it points
+ * to */
+constexpr int INDEX_TAIL = 64;
+constexpr int INDEX_HASH_SIZE = 16;
+constexpr int INDEX_MAX = 1 << 30;
 
 /* The path "dir/ERA/NAME.idx". Free it with mem_free. */
 char *index_path(const char *index_dir, uint64_t era, const char *name);

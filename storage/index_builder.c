@@ -24,7 +24,7 @@
 
 /* An entry for more blocks than this names no tables. Otherwise a restart in the middle of a huge
  * transaction would have to read all of it again. */
-enum { STRETCH_BLOCKS_MAX = 64 };
+constexpr int STRETCH_BLOCKS_MAX = 64;
 
 struct index_builder {
     struct buf out;

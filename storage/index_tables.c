@@ -13,7 +13,10 @@
 
 #include <string.h>
 
-enum { TABLE_MAP_POST_HEADER = 8, QUERY_THREAD_AND_TIME = 8, QUERY_ERROR = 2 }; /* bytes */
+/* bytes */
+constexpr int TABLE_MAP_POST_HEADER = 8;
+constexpr int QUERY_THREAD_AND_TIME = 8;
+constexpr int QUERY_ERROR = 2;
 
 /* FNV-1a, folded to 16 bits. Indexes on disk depend on it. */
 static uint32_t name_hash(const void *name, size_t n)

@@ -14,11 +14,9 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
 
-enum {
-    /* in place of the number of tables; also if there are that many */
-    STRETCH_ALL_TABLES = STRETCH_TABLES_MAX + 1,
-    STRETCH_HEAD = 1024 /* bytes at the beginning of an event that are looked at */
-};
+/* in place of the number of tables; also if there are that many */
+constexpr int STRETCH_ALL_TABLES = STRETCH_TABLES_MAX + 1;
+constexpr int STRETCH_HEAD = 1024; /* bytes at the beginning of an event that are looked at */
 
 /* ---- collecting ---- */
 

@@ -28,7 +28,8 @@
 #define INDEX_SUFFIX ".idx"
 #define TAIL_SUFFIX ".tail"
 
-enum { MARK_SIZE = 16, COPY_BYTES = 1 << 20 };
+constexpr int MARK_SIZE = 16;
+constexpr int COPY_BYTES = 1 << 20;
 
 enum fetched_kind { FETCHED_FILE, FETCHED_INDEX, FETCHED_TAIL };
 

@@ -15,31 +15,30 @@
 struct iterator;
 
 /* Errors of iterator_open_* and iterator_next. */
-enum {
-    ITERATOR_NOT_YET = E_AGAIN,         /* there is no file set or no file yet */
-    ITERATOR_UNKNOWN_FILE = E_NOTFOUND, /* the file does not exist */
-    ITERATOR_BAD_POSITION = E_INVALID,  /* the position is below 4, or no event begins there */
-    ITERATOR_BEYOND = E_TOOBIG,         /* the position is after the visible end of the file */
-    /* The iterator needs a file that was purged, or moved away by a reset. By GTID, that means that
-     * the replica lacks transactions from such files. */
-    ITERATOR_PURGED = E_CANCELED,
-    ITERATOR_CORRUPT = E_CORRUPT, /* a file does not hold what was written */
-    /* The index of a file is being made again, or bytes are being downloaded from the archive. Try
-       again at the next changed(). An iterator that is already open stays usable. */
-    ITERATOR_WAITS = E_BUSY,
-    ITERATOR_UNAVAILABLE = E_PEER, /* the same, but the last download has failed */
-    /* an iterator by position has come to the end of its era, and a newer era follows */
-    ITERATOR_ERA_END = E_CLOSED,
-    /* MariaDB: the replica's GTID is not in the log, which has higher numbers of its domain. See
-     * iterator_missing_gtid. */
-    ITERATOR_DIVERGED = E_CONTRADICTION,
-    /* MariaDB, strict mode: the log has lower and higher numbers than the replica's GTID, but not
-     * that GTID. */
-    ITERATOR_HOLE = E_EXISTS,
-    /* MariaDB: the replica's position lacks a domain that the source's binlog does not show, so it
-     * does not tell whether the replica has that domain's transactions. */
-    ITERATOR_HIDDEN_DOMAIN = E_REFUSED
-};
+constexpr int ITERATOR_NOT_YET = E_AGAIN;         /* there is no file set or no file yet */
+constexpr int ITERATOR_UNKNOWN_FILE = E_NOTFOUND; /* the file does not exist */
+/* the position is below 4, or no event begins there */
+constexpr int ITERATOR_BAD_POSITION = E_INVALID;
+constexpr int ITERATOR_BEYOND = E_TOOBIG; /* the position is after the visible end of the file */
+/* The iterator needs a file that was purged, or moved away by a reset. By GTID, that means that
+ * the replica lacks transactions from such files. */
+constexpr int ITERATOR_PURGED = E_CANCELED;
+constexpr int ITERATOR_CORRUPT = E_CORRUPT; /* a file does not hold what was written */
+/* The index of a file is being made again, or bytes are being downloaded from the archive. Try
+   again at the next changed(). An iterator that is already open stays usable. */
+constexpr int ITERATOR_WAITS = E_BUSY;
+constexpr int ITERATOR_UNAVAILABLE = E_PEER; /* the same, but the last download has failed */
+/* an iterator by position has come to the end of its era, and a newer era follows */
+constexpr int ITERATOR_ERA_END = E_CLOSED;
+/* MariaDB: the replica's GTID is not in the log, which has higher numbers of its domain. See
+ * iterator_missing_gtid. */
+constexpr int ITERATOR_DIVERGED = E_CONTRADICTION;
+/* MariaDB, strict mode: the log has lower and higher numbers than the replica's GTID, but not
+ * that GTID. */
+constexpr int ITERATOR_HOLE = E_EXISTS;
+/* MariaDB: the replica's position lacks a domain that the source's binlog does not show, so it
+ * does not tell whether the replica has that domain's transactions. */
+constexpr int ITERATOR_HIDDEN_DOMAIN = E_REFUSED;
 
 static inline bool iterator_may_retry(int rv)
 {

@@ -25,14 +25,12 @@
 
 #include <string.h>
 
-enum {
-    /* iterator_next_run stops after the transaction that brings its result to this size */
-    RUN_BYTES = 64 << 10,
-    /* max bytes of the array with the sizes of all events in a run */
-    RUN_SIZES_MAX = (2 * RUN_BYTES / EVENT_HEADER_SIZE + 1) * sizeof(uint32_t),
-    GTID_UUID_AT = EVENT_HEADER_SIZE + 1,
-    GTID_NUMBER_AT = GTID_UUID_AT + 16
-};
+/* iterator_next_run stops after the transaction that brings its result to this size */
+constexpr int RUN_BYTES = 64 << 10;
+/* max bytes of the array with the sizes of all events in a run */
+constexpr int RUN_SIZES_MAX = (2 * RUN_BYTES / EVENT_HEADER_SIZE + 1) * sizeof(uint32_t);
+constexpr int GTID_UUID_AT = EVENT_HEADER_SIZE + 1;
+constexpr int GTID_NUMBER_AT = GTID_UUID_AT + 16;
 
 /* ---- checked parts of files ---- */
 

@@ -12,7 +12,7 @@
 #include "storage/cache_file.h"
 
 /* Each one is compared with each key of an index, on a worker. With more, nothing is left out. */
-enum { WANTED_MAX = 256 * 8 /* bytes, for 256 patterns */ };
+constexpr int WANTED_MAX = 256 * 8; /* bytes, for 256 patterns */
 
 struct other_part {
     uint64_t from;

@@ -28,7 +28,7 @@
 #include <xxh_x86dispatch.h>
 #endif
 
-enum { PART = 64 << 10 };
+constexpr int PART = 64 << 10;
 
 /* ---- the index ---- */
 

@@ -11,7 +11,8 @@
 
 #include <string.h>
 
-enum { AGREE = 8, WINDOW = 512 };
+constexpr int AGREE = 8;
+constexpr int WINDOW = 512;
 
 struct string {
     const uint8_t *p;

@@ -20,7 +20,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { OLD_LIST_MAX = 1 << 30, TIMESTAMP_AT = STORE_MAGIC, TIMESTAMP_SIZE = 4 };
+constexpr int OLD_LIST_MAX = 1 << 30;
+constexpr int TIMESTAMP_AT = STORE_MAGIC;
+constexpr int TIMESTAMP_SIZE = 4;
 
 /* ---- unlinking ---- */
 

@@ -9,7 +9,8 @@
 
 #include "storage/store.h"
 
-enum { REPAIR_PIECE = 256 << 10 /* bytes of one step */, REPAIR_MORE = 1 };
+constexpr int REPAIR_PIECE = 256 << 10; /* bytes of one step */
+constexpr int REPAIR_MORE = 1;
 
 struct repair;
 

@@ -27,7 +27,8 @@
 
 #define NOTE_MAGIC "HFRS"
 
-enum { NOTE_VERSION = 1, NOTE_MAX = 1024 };
+constexpr int NOTE_VERSION = 1;
+constexpr int NOTE_MAX = 1024;
 
 struct reset_note {
     uint64_t list; /* number of the first list file after the reset */

@@ -17,13 +17,12 @@
 
 #include <string.h>
 
-enum {
-    /* if a large event has made the buffer larger than this many bytes, a smaller one replaces it
-     * later */
-    WINDOW_KEEP = 4 << 20,
-    GIVEN_MAX = 16 << 20 /* max bytes kept of an incomplete event, whose size may be wrong */,
-    NOT_YET = 1
-};
+/* if a large event has made the buffer larger than this many bytes, a smaller one replaces it
+ * later */
+constexpr int WINDOW_KEEP = 4 << 20;
+/* max bytes kept of an incomplete event, whose size may be wrong */
+constexpr int GIVEN_MAX = 16 << 20;
+constexpr int NOT_YET = 1;
 
 struct scan {
     struct env_file *file;

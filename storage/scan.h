@@ -19,7 +19,7 @@ struct scan_window {
     uint64_t at; /* offset of the bytes in the file */
 };
 
-enum { SCAN_WINDOW = 256 * 1024 }; /* bytes to read at once; more only for a larger event */
+constexpr int SCAN_WINDOW = 256 * 1024; /* bytes to read at once; more only for a larger event */
 
 /* Returns n bytes at offset `at`, valid until the next call. The file should have bytes up to
  * `end`, which is not below at + n. E_CORRUPT: the file is shorter. */

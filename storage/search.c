@@ -19,12 +19,10 @@
 
 #include <stdio.h>
 
-enum {
-    SAMPLES = 16,    /* transactions that one step looks at */
-    SAMPLES_ODD = 8, /* of so many, one may be too late without counting */
-    /* Bytes that the last part of a search reads at most, because its env has other work too. */
-    WAY_MAX = 16 << 20
-};
+constexpr int SAMPLES = 16;    /* transactions that one step looks at */
+constexpr int SAMPLES_ODD = 8; /* of so many, one may be too late without counting */
+/* Bytes that the last part of a search reads at most, because its env has other work too. */
+constexpr int WAY_MAX = 16 << 20;
 
 static void set_place(struct search_place *place, uint64_t era, const char *file, uint64_t offset)
 {

@@ -3,7 +3,7 @@
 
 #include "protocol/base/fields.h"
 
-enum { SEED_VERSION = 1 };
+constexpr int SEED_VERSION = 1;
 
 #define F(type, name) FIELD(type, struct seed, name)
 static const struct field seed_fields[] = {F(u64, size),         F(u32, server_id),

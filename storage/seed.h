@@ -7,7 +7,7 @@
 
 #include "storage/filelist.h"
 
-enum { SEED_MAX = 256 << 20 }; /* bytes */
+constexpr int SEED_MAX = 256 << 20; /* bytes */
 
 struct seed {
     struct filelist *files; /* only the newest one is local */

@@ -23,10 +23,12 @@
 
 /* how long, and up to how many bytes, small writes are held back */
 #define HOLD_NS (2 * ENV_MS)
-enum { HOLD_BYTES = 64 << 10 };
+constexpr int HOLD_BYTES = 64 << 10;
 
 /* Between ROOM_MIN and ROOM_MAX bytes may wait to be written. A write is late after LATE_MS. */
-enum { ROOM_MIN = 4 << 20, ROOM_MAX = 64 << 20, LATE_MS = 400 };
+constexpr int ROOM_MIN = 4 << 20;
+constexpr int ROOM_MAX = 64 << 20;
+constexpr int LATE_MS = 400;
 
 /* ---- open ---- */
 

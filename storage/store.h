@@ -30,10 +30,9 @@
 
 struct store;
 
-enum {
-    STORE_MAGIC = 4, /* size of the magic of a file, so also the offset of its first event */
-    STORE_WRITE_MAX = 64 << 20 /* max bytes of one store_write */
-};
+/* size of the magic of a file, so also the offset of its first event */
+constexpr int STORE_MAGIC = 4;
+constexpr int STORE_WRITE_MAX = 64 << 20; /* max bytes of one store_write */
 
 /* Where a transaction ends: the offset in the file, and the transaction's GTID (FLAVOUR_NONE: it
  * has none). */
@@ -98,7 +97,7 @@ bool store_name_ok(const char *name);
  * files at the first dot. */
 const char *store_split_name(const char *name, uint64_t *era);
 /* Writes the second of those forms, or only the file name if `era` is 0. */
-enum { STORE_PUBLIC_NAME_SIZE = 21 + FILELIST_NAME_SIZE };
+constexpr int STORE_PUBLIC_NAME_SIZE = 21 + FILELIST_NAME_SIZE;
 void store_public_name(uint64_t era, const char *file, char name[STORE_PUBLIC_NAME_SIZE]);
 /* Orders files by their age, as strcmp does. */
 int store_compare_names(uint64_t era, const char *name, uint64_t other_era, const char *other);
@@ -143,7 +142,7 @@ void store_install(struct store *store, const struct install *install, void (*do
  * is a name that store_keep_ok accepts. The next file must have a higher era. An iterator of one of
  * the old files can read it to its end. After that it gets ITERATOR_PURGED, as soon as a new file
  * exists. */
-enum { STORE_KEEP_SIZE = 64 };
+constexpr int STORE_KEEP_SIZE = 64;
 /* Is this a valid name for `keep`? It may have letters and digits, and after the first character
  * also "-", "_" and ".". */
 bool store_keep_ok(const char *name);

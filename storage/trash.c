@@ -17,10 +17,11 @@
 #define TRASH_DIR "trash"
 
 /* A file is large from this many index blocks on: 16 MiB. */
-enum { LARGE_BLOCKS = 16 };
+constexpr int LARGE_BLOCKS = 16;
 
 /* A file is shortened by so many bytes at a time, with this pause between two steps. */
-enum { STEP_BYTES = 4 << 20, PAUSE_MS = 4 };
+constexpr int STEP_BYTES = 4 << 20;
+constexpr int PAUSE_MS = 4;
 
 struct deletion {
     struct env_msg msg;

@@ -20,7 +20,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { STEP = 1 << 20 };
+constexpr int STEP = 1 << 20;
 
 /* The check of one file. */
 struct file_check {

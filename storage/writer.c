@@ -106,7 +106,7 @@ void writer_finish_jobs(struct writer *w, struct store_job *job)
  * commits wait until the log has the rest of it. */
 static void write_behind(struct writer *w)
 {
-    enum { STEP = 256 << 10 }; /* bytes */
+    constexpr int STEP = 256 << 10; /* bytes */
     uint64_t end = w->boundary / STEP * STEP;
     if (w->dirty && w->newest && end > w->written_behind) {
         env_write_behind(w->newest, end - w->written_behind, w->written_behind);

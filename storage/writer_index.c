@@ -20,7 +20,7 @@
 #include "storage/scan.h"
 
 /* if resuming the index has to read more bytes than this, a line is logged */
-enum { LONG_LOOK = 256 << 20 };
+constexpr int LONG_LOOK = 256 << 20;
 
 void writer_index_close(struct writer *w)
 {

@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAMED_MAX = 12 }; /* a problem names this many secrets, and counts the others */
+constexpr int NAMED_MAX = 12; /* a problem names this many secrets, and counts the others */
 
 enum secret_kind {
     SECRET_CLUSTER,

@@ -27,7 +27,7 @@
 
 #include <string.h>
 
-enum { AT_ONCE = 100 /* maximum number of accounts in one log entry */ };
+constexpr int AT_ONCE = 100; /* maximum number of accounts in one log entry */
 
 /* A stored text that is to be encrypted. */
 struct sealed_text {

@@ -29,7 +29,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { REDEEMING_MAX = 16 /* holders that wait for the leader at the same time */ };
+constexpr int REDEEMING_MAX = 16; /* holders that wait for the leader at the same time */
 
 struct redemption {
     struct sql_request statement; /* the one that runs */

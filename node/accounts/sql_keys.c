@@ -21,7 +21,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { SECRET_BYTES = 32, SECRET_SIZE = 257 };
+constexpr int SECRET_BYTES = 32;
+constexpr int SECRET_SIZE = 257;
 
 enum key_step { STEP_RELOAD, STEP_PREPARE, STEP_SWITCH, STEP_FINISH, KEY_STEPS };
 static const char *const STEP_WORDS[KEY_STEPS] = {"RELOAD", "PREPARE", "SWITCH", "FINISH"};

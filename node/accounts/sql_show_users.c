@@ -20,7 +20,8 @@ static const struct {
     {ROLE_BACKUP, "backup", "SERVER_BACKUP", "SERVER_BACKUP"},
 };
 
-enum { N_ROLES = sizeof roles_table / sizeof *roles_table, TEXT_MAX = 8192 };
+constexpr int N_ROLES = sizeof roles_table / sizeof *roles_table;
+constexpr int TEXT_MAX = 8192;
 
 /* An account may be allowed to use any plugin. Returns the plugin that SHOW CREATE USER names for
  * such an account. */

@@ -32,12 +32,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    ITEMS_MAX = 16, /* maximum number of accounts in one statement */
-    /* Maximum number of rounds, in thousands, of a hash that a statement contains. More would block
-     * a worker too long at each login. */
-    ROUNDS_MAX = 50
-};
+constexpr int ITEMS_MAX = 16; /* maximum number of accounts in one statement */
+/* Maximum number of rounds, in thousands, of a hash that a statement contains. More would block
+ * a worker too long at each login. */
+constexpr int ROUNDS_MAX = 50;
 
 enum user_verb { USER_CREATE, USER_ALTER, USER_DROP, USER_RENAME, USER_GRANT, USER_REVOKE };
 
@@ -433,7 +431,7 @@ static size_t decode_hex(const char *text, char *out, size_t size)
  * belongs to mysql_native_password. */
 static bool read_hash(struct sql_call *call, struct user_item *item)
 {
-    enum { HASH_MAX = 128 };
+    constexpr int HASH_MAX = 128;
     char bytes[HASH_MAX];
     const struct sql_token *token = sql_peek(call);
     size_t n = token->kind == TOKEN_WORD ? decode_hex(token->text, bytes, sizeof bytes) : 0;
@@ -511,7 +509,7 @@ static bool read_tables(struct sql_call *call, struct user_change *change)
 /* Reads what follows HOLD: seconds, or MAX and bytes. */
 static bool read_hold(struct sql_call *call, struct user_change *change)
 {
-    enum { HOLD_MAX_S = 3650 * 86400 };
+    constexpr int HOLD_MAX_S = 3650 * 86400;
     if (sql_take_word(call, "MAX")) {
         return sql_read_number(call, &change->hold.max_bytes) &&
                (change->hold.max_bytes ||
@@ -705,7 +703,7 @@ void sql_rename_user(struct sql_call *call)
 
 /* Privileges of servers, and the roles that they give here. NO_ROLE: the privilege is accepted and
  * has no effect. */
-enum { NO_ROLE = 1u << 31 };
+constexpr unsigned NO_ROLE = 1u << 31;
 
 static const struct {
     const char *words;

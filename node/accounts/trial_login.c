@@ -18,8 +18,8 @@
 #include <string.h>
 
 /* MySQL's error number if a server cannot be reached */
-enum { CANNOT_CONNECT = 2003 };
-enum { ANSWER_S = 3 }; /* time limit of the query for a lock */
+constexpr int CANNOT_CONNECT = 2003;
+constexpr int ANSWER_S = 3; /* time limit of the query for a lock */
 
 /* one trial login */
 struct trial_login {

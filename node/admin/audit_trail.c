@@ -16,16 +16,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    OUTBOX_MAX = 256,
-    OUTBOX_OF_ACCOUNT =
-        32, /* further notes of an account are only counted, unless it is an admin */
-    /* the values for audit_note.repeats_s */
-    ROUTINE_REPEATS_S = 86400,
-    JOB_REPEATS_S = 3600,
-    CLIENT_REPEATS_S = 60,
-    QUOTAS = 64 /* the last one is for all accounts that have found no other */
-};
+constexpr int OUTBOX_MAX = 256;
+/* further notes of an account are only counted, unless it is an admin */
+constexpr int OUTBOX_OF_ACCOUNT = 32;
+/* the values for audit_note.repeats_s */
+constexpr int ROUTINE_REPEATS_S = 86400;
+constexpr int JOB_REPEATS_S = 3600;
+constexpr int CLIENT_REPEATS_S = 60;
+constexpr int QUOTAS = 64; /* the last one is for all accounts that have found no other */
 
 /* Counts the journal lines of one account and one kind, within CLIENT_REPEATS_S. */
 struct line_quota {

@@ -14,10 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    WORKERS_MAX = 64,    /* threads that serve clients */
-    CONFIG_MAX = 1 << 20 /* maximum size of the file, bytes */
-};
+constexpr int WORKERS_MAX = 64;     /* threads that serve clients */
+constexpr int CONFIG_MAX = 1 << 20; /* maximum size of the file, bytes */
 
 struct config_parsing {
     const char *name;
@@ -61,7 +59,9 @@ static int set_workers(struct config *c, const char *v, struct errmsg *em)
 
 unsigned config_default_workers(unsigned cores, unsigned nodes)
 {
-    enum { LEAST = 2, MOST = 16 }; /* one worker sends about 1 GB/s with TLS */
+    /* one worker sends about 1 GB/s with TLS */
+    constexpr int LEAST = 2;
+    constexpr int MOST = 16;
     unsigned share = cores / 2 / nodes;
     return share < LEAST ? LEAST : share > MOST ? MOST : share;
 }
@@ -284,7 +284,7 @@ static int check_config_complete(const char *name, struct config *c, struct errm
     return 0;
 }
 
-enum { CONFIG_LINE_MAX = 198 }; /* bytes; inih reads 200, with the newline and a NUL */
+constexpr int CONFIG_LINE_MAX = 198; /* bytes; inih reads 200, with the newline and a NUL */
 
 /* The library would cut a longer line, and read the rest as a key. Returns 0 if there is none. */
 static int find_long_line(const char *text)

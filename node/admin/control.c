@@ -6,7 +6,7 @@
 
 #include "protocol/base/check.h"
 
-enum { REQUESTS_IN_A_PASS = 16 };
+constexpr int REQUESTS_IN_A_PASS = 16;
 
 const char *control_account(const struct sql_request *request)
 {

@@ -20,10 +20,10 @@
 #include "protocol/base/mem.h"
 
 /* seconds that a reply waits for this node to apply the leader's entries */
-enum { BEHIND_S = 2 };
+constexpr int BEHIND_S = 2;
 
 /* A reply does not wait for that if a write to this node's log has hung for this many ms. */
-enum { HANGS_MS = 500 };
+constexpr int HANGS_MS = 500;
 
 struct forwarded_request { /* a request of this node's clients that was sent to the leader */
     struct forwarded_request *next;

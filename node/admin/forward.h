@@ -11,7 +11,7 @@
 
 #include "node/admin/control.h"
 
-enum { LEADER_MOVE_S = 5 }; /* seconds after which a leader transfer counts as failed */
+constexpr int LEADER_MOVE_S = 5; /* seconds after which a leader transfer counts as failed */
 
 struct forward;
 

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-enum { QUESTION_MAX = 4096 }; /* maximum size of a question to another member, bytes */
+constexpr int QUESTION_MAX = 4096; /* maximum size of a question to another member, bytes */
 
 struct gathering {
     struct gathered result;

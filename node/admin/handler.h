@@ -123,7 +123,7 @@ void sql_propose(struct sql_call *call, control_build *build, const void *what, 
 bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t size);
 /* The same for a string that is no secret: see sql_disclose. */
 bool sql_read_public(struct sql_call *call, const char *option, char *to, size_t size);
-enum { SQL_TIME_SIZE = 32 };
+constexpr int SQL_TIME_SIZE = 32;
 /* Reads "2026-11-21 03:12:07" as UTC. *time: seconds since 1970. */
 bool sql_read_time(const char *text, uint32_t *time);
 /* Writes a time in microseconds since 1970 as 2026-11-21T03:12:07Z, or "" for 0. */

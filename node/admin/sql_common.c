@@ -52,7 +52,9 @@ const char *sql_ask(struct sql_call *call, const char *name)
 
 bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em)
 {
-    enum { PAUSE_MS = 5, WAIT_S = 8 }; /* less than the timeout of the holdfast command */
+    /* less than the timeout of the holdfast command */
+    constexpr int PAUSE_MS = 5;
+    constexpr int WAIT_S = 8;
     struct sql_statement *s = call->statement;
     uint64_t now = env_now(call->env);
     if (rv != ITERATOR_WAITS) {

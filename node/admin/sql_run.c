@@ -237,12 +237,12 @@ bool sql_find_marks(const struct sql_language *language, struct sql_session *ses
 
 /* ---- statements that wait on the loop ---- */
 
-enum {
-    WAITERS_MAX = 1024,           /* maximum number of statements that wait at the same time */
-    WAITERS_OF_ACCOUNT_MAX = 256, /* maximum number of waiting statements of one account */
-    SOON_MS = 1, /* milliseconds from applying a log entry to checking the waiting statements */
-    LOOK_S = 1   /* seconds between two checks if no log entry is applied */
-};
+constexpr int WAITERS_MAX = 1024; /* maximum number of statements that wait at the same time */
+/* maximum number of waiting statements of one account */
+constexpr int WAITERS_OF_ACCOUNT_MAX = 256;
+/* milliseconds from applying a log entry to checking the waiting statements */
+constexpr int SOON_MS = 1;
+constexpr int LOOK_S = 1; /* seconds between two checks if no log entry is applied */
 
 struct waiter {
     struct sql_request *request;

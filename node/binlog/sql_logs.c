@@ -21,13 +21,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    EVENTS_ROWS = 100000,    /* maximum number of rows in the reply */
-    EVENTS_BYTES = 32 << 20, /* maximum size of the reply, bytes */
-    EVENTS_WAY = 256 << 20,  /* maximum size of the binlog files that one statement reads, bytes */
-    GTIDS_MAX = 1 << 20,     /* maximum length of a GTID set as text, bytes */
-    INFO_MAX = 1 << 20       /* maximum length of the column Info, bytes */
-};
+constexpr int EVENTS_ROWS = 100000;    /* maximum number of rows in the reply */
+constexpr int EVENTS_BYTES = 32 << 20; /* maximum size of the reply, bytes */
+/* maximum size of the binlog files that one statement reads, bytes */
+constexpr int EVENTS_WAY = 256 << 20;
+constexpr int GTIDS_MAX = 1 << 20; /* maximum length of a GTID set as text, bytes */
+constexpr int INFO_MAX = 1 << 20;  /* maximum length of the column Info, bytes */
 
 /* ---- files ---- */
 

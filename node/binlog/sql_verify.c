@@ -81,7 +81,8 @@ void sql_release_source(struct sql_call *call)
  * run is stopped. */
 
 /* MiB per second: the default, and the maximum */
-enum { VERIFY_RATE = 256, VERIFY_RATE_MAX = 1 << 20 };
+constexpr int VERIFY_RATE = 256;
+constexpr int VERIFY_RATE_MAX = 1 << 20;
 
 struct log_checks {
     struct verify_run *running; /* there is at most one at a time */

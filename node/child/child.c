@@ -11,7 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { PIPE_BYTES_MAX = 1 << 20 }; /* the most that a pipe holds, with Linux's default limits */
+/* the most that a pipe holds, with Linux's default limits */
+constexpr int PIPE_BYTES_MAX = 1 << 20;
 
 bool child_find_program(const char *name, char *path, size_t size)
 {

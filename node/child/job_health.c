@@ -8,13 +8,11 @@
 #include "protocol/base/mem.h"
 #include "protocol/base/text.h"
 
-enum {
-    DOUBLINGS_MAX = 10,
-    /* A program that runs for ever has recovered when it has run twice as long as the last time,
-     * within these bounds. A fixed time would hide one that always crashes a little later. */
-    RECOVERED_MIN_S = 10,
-    RECOVERED_MAX_S = 600
-};
+constexpr int DOUBLINGS_MAX = 10;
+/* A program that runs for ever has recovered when it has run twice as long as the last time,
+ * within these bounds. A fixed time would hide one that always crashes a little later. */
+constexpr int RECOVERED_MIN_S = 10;
+constexpr int RECOVERED_MAX_S = 600;
 
 /* clang-format off */
 #define USES_ACCOUNT \

@@ -13,9 +13,7 @@
 #include <strings.h>
 #include <time.h>
 
-enum {
-    GTID_RESULT_MAX = 64 << 20 /* maximum length of a GTID set in a result, bytes */
-};
+constexpr int GTID_RESULT_MAX = 64 << 20; /* maximum length of a GTID set in a result, bytes */
 
 struct function {
     const char *name;
@@ -213,7 +211,7 @@ static void function_binlog_gtid_pos(struct sql_call *call, struct sql_value *va
  * NULL: no limit. */
 static bool may_wait(struct sql_call *call, const struct sql_value *seconds, bool zero_is_endless)
 {
-    enum { LONGEST = 365 * 86400 };
+    constexpr int LONGEST = 365 * 86400;
     struct sql_session *session = call->session;
     uint64_t now = env_now(session->env);
     if (!session->wait_until) {

@@ -17,9 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    GTIDS_MAX = 64 << 20 /* maximum length of a GTID set as text, bytes */
-};
+constexpr int GTIDS_MAX = 64 << 20; /* maximum length of a GTID set as text, bytes */
 
 /* Which variants of the statement have a column. */
 enum column_flavour {

@@ -25,9 +25,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-enum {
-    VALUE_MAX = 64 << 20 /* maximum length of a value, bytes */
-};
+constexpr int VALUE_MAX = 64 << 20; /* maximum length of a value, bytes */
 
 enum variable_flavour { ANY, MYSQL, MARIADB };
 enum variable_kind { TEXT, NUMBER, SWITCH };
@@ -368,7 +366,7 @@ static const struct sql_variable variables[] = {
     CONST(warning_count, ANY, NUMBER, FIXED, "0"),
 };
 
-enum { N_VARIABLES = sizeof variables / sizeof *variables };
+constexpr int N_VARIABLES = sizeof variables / sizeof *variables;
 
 static bool variable_exists(const struct sql_call *call, const struct sql_variable *variable)
 {

@@ -12,10 +12,8 @@
 
 #include <stdio.h>
 
-enum {
-    HOLD_S = 5,
-    SCAN_PAUSES = 100 /* the scan of the source's tables takes at most 1% of the time */
-};
+constexpr int HOLD_S = 5;
+constexpr int SCAN_PAUSES = 100; /* the scan of the source's tables takes at most 1% of the time */
 
 /* clang-format off */
 static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {

@@ -18,14 +18,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    TICK_MS = 500,
-    HURRIED_TICK_MS = 20, /* while the source may have just died */
-    REPORT_AGE_MAX_S = 3, /* a member's report that is older than this is ignored */
-    SHOWN_LAG_S = 3,
-    PAUSE_RETRY_S = 5, /* between two attempts to end an expired pause */
-    IMMINENT_S = 3     /* the gate holds a crashed source back for this long, for a failover */
-};
+constexpr int TICK_MS = 500;
+constexpr int HURRIED_TICK_MS = 20; /* while the source may have just died */
+constexpr int REPORT_AGE_MAX_S = 3; /* a member's report that is older than this is ignored */
+constexpr int SHOWN_LAG_S = 3;
+constexpr int PAUSE_RETRY_S = 5; /* between two attempts to end an expired pause */
+/* the gate holds a crashed source back for this long, for a failover */
+constexpr int IMMINENT_S = 3;
 
 bool failover_is_automatic(const struct failover *f)
 {
@@ -235,10 +234,9 @@ void failover_hear_guard(struct failover *f)
 
 bool failover_awaits_recovery(const struct failover *f)
 {
-    enum {
-        GUARD_SILENT_S = 15, /* the guard asks twice a second once the server has opened its data */
-        RESTARTS_MAX = 1     /* within one wait; more are a crash loop */
-    };
+    /* the guard asks twice a second once the server has opened its data */
+    constexpr int GUARD_SILENT_S = 15;
+    constexpr int RESTARTS_MAX = 1; /* within one wait; more are a crash loop */
     struct recovery r = failover_recovery(f);
     return env_wall(f->loop) < r.until && !servers_source_is_unrecovered(failover_state(f)) &&
            env_now(f->loop) - r.heard_at < GUARD_SILENT_S * ENV_S &&

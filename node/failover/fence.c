@@ -12,12 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    RENEW_S = 3600, /* the record is written at least this often */
-    IDLE_S =
-        5, /* and after this long without any entry, as proof that a failover could be stored */
-    NEVER_GIVES_UP = 4294967 /* seconds; the longest semi-sync timeout that MySQL documents */
-};
+constexpr int RENEW_S = 3600; /* the record is written at least this often */
+/* and after this long without any entry, as proof that a failover could be stored */
+constexpr int IDLE_S = 5;
+/* seconds; the longest semi-sync timeout that MySQL documents */
+constexpr int NEVER_GIVES_UP = 4294967;
 
 static struct record_fence fence_read(const struct failover *f)
 {

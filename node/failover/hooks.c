@@ -15,7 +15,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-enum { RECORD_S = 10 }; /* for the cluster to record a success, before the call is repeated */
+constexpr int RECORD_S = 10; /* for the cluster to record a success, before the call is repeated */
 
 extern char **environ;
 

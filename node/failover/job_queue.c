@@ -18,14 +18,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    RUNNER_SILENT_S = 5, /* a runner that gives no sign of life for this long is gone */
-    LEASE_S = 10,
-    LEASE_DOUBLINGS = 6,
-    CHECK_EVERY_S = 5,
-    REJOIN_EVERY_S = 1, /* while the server is down */
-    REJOIN_ALONE_S = 3  /* after this time, a rejoin no longer keeps the next one waiting */
-};
+constexpr int RUNNER_SILENT_S = 5; /* a runner that gives no sign of life for this long is gone */
+constexpr int LEASE_S = 10;
+constexpr int LEASE_DOUBLINGS = 6;
+constexpr int CHECK_EVERY_S = 5;
+constexpr int REJOIN_EVERY_S = 1; /* while the server is down */
+/* after this time, a rejoin no longer keeps the next one waiting */
+constexpr int REJOIN_ALONE_S = 3;
 
 /* A requested switchover has no kind: its result goes to whoever has requested it. */
 static enum job_kind kind_of(enum failover_job job)

@@ -33,10 +33,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    LOOK_MS = 100,       /* time between two checks for a new job or an ended child */
-    HURRIED_LOOK_MS = 10 /* the same, while clients may be waiting for a new source */
-};
+constexpr int LOOK_MS = 100;        /* time between two checks for a new job or an ended child */
+constexpr int HURRIED_LOOK_MS = 10; /* the same, while clients may be waiting for a new source */
 
 static_assert(sizeof(struct command_line){}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
               "a command line must hold its options and all replicas");

@@ -8,11 +8,10 @@
 
 #include "node/replicas/roster.h"
 
-enum {
-    BLIND_S = 10, /* the nodes notice a change of a server at slightly different times */
-    BLIND_IN_OUTAGE_S = 3,
-    STUCK_S = 10 /* a candidate that lags and applies nothing for this long may have hung */
-};
+constexpr int BLIND_S = 10; /* the nodes notice a change of a server at slightly different times */
+constexpr int BLIND_IN_OUTAGE_S = 3;
+/* a candidate that lags and applies nothing for this long may have hung */
+constexpr int STUCK_S = 10;
 
 /* Iterates over the candidates, except the source. Begin with a zeroed struct. */
 struct candidate_walk {

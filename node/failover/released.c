@@ -14,7 +14,7 @@
 
 #define RELEASED_FILE "released"
 
-enum { RELEASED_FILE_MAX = 64 }; /* bytes */
+constexpr int RELEASED_FILE_MAX = 64; /* bytes */
 
 static struct record released_record(uint32_t server_id)
 {

@@ -26,15 +26,14 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    ANSWER_S = 10,      /* time limit of the query that tests whether the source answers */
-    DISK_ANSWER_S = 2,  /* a failover waits this long for that answer if writes hang */
-    WAITING_S = 1,      /* no commit was acknowledged for this long before the query changes */
-    HURRY_S = 2,        /* ping often for this long after the source has closed a connection */
-    RENEWAL_MS = 150,   /* for a source that has come back to answer a new connection */
-    FLAP_FAILOVERS = 2, /* after this many within failover_pause, the next one waits longer */
-    FLAP_FACTOR = 6
-};
+constexpr int ANSWER_S = 10;     /* time limit of the query that tests whether the source answers */
+constexpr int DISK_ANSWER_S = 2; /* a failover waits this long for that answer if writes hang */
+constexpr int WAITING_S = 1; /* no commit was acknowledged for this long before the query changes */
+constexpr int HURRY_S = 2;   /* ping often for this long after the source has closed a connection */
+constexpr int RENEWAL_MS = 150; /* for a source that has come back to answer a new connection */
+/* after this many within failover_pause, the next one waits longer */
+constexpr int FLAP_FAILOVERS = 2;
+constexpr int FLAP_FACTOR = 6;
 
 static uint64_t failover_after_ns(const struct failover *f)
 {

@@ -289,7 +289,7 @@ static const struct field settable[] = {
     F(u32, "channel_delay", channel.delay), F(flag, "demotion_pending", demotion_pending)};
 #undef F
 /* clang-format on */
-enum { N_SETTABLE = sizeof settable / sizeof *settable };
+constexpr int N_SETTABLE = sizeof settable / sizeof *settable;
 
 #define EVENT(event) (UINT32_C(1) << (event))
 

@@ -40,24 +40,23 @@
 /* clang-format on */
 
 /* Bits for the options that the statement contains. */
-enum {
-    GIVEN_HOST = 1,
-    GIVEN_PORT = 2,
-    GIVEN_USER = 4,
-    GIVEN_PASSWORD = 8,
-    GIVEN_SSL_MODE = 16,
-    GIVEN_START = 32,
-    GIVEN_SSL_CA = 64,
-    GIVEN_SSL_CERT = 128,
-    GIVEN_SSL_KEY = 256,
-    GIVEN_COMPRESSION = 512,
-    GIVEN_EXACT_MODE = 1024, /* the TLS mode was given by its name, not only by SOURCE_SSL=1 */
-    GIVEN_PUBLIC_KEY = 2048,
-    GIVEN_ACKNOWLEDGE = 4096,
-    /* These options must not change while the source is followed. All other options only concern
-     * the login, and may change. */
-    GIVEN_PLACE = GIVEN_HOST | GIVEN_PORT | GIVEN_START
-};
+constexpr int GIVEN_HOST = 1;
+constexpr int GIVEN_PORT = 2;
+constexpr int GIVEN_USER = 4;
+constexpr int GIVEN_PASSWORD = 8;
+constexpr int GIVEN_SSL_MODE = 16;
+constexpr int GIVEN_START = 32;
+constexpr int GIVEN_SSL_CA = 64;
+constexpr int GIVEN_SSL_CERT = 128;
+constexpr int GIVEN_SSL_KEY = 256;
+constexpr int GIVEN_COMPRESSION = 512;
+/* the TLS mode was given by its name, not only by SOURCE_SSL=1 */
+constexpr int GIVEN_EXACT_MODE = 1024;
+constexpr int GIVEN_PUBLIC_KEY = 2048;
+constexpr int GIVEN_ACKNOWLEDGE = 4096;
+/* These options must not change while the source is followed. All other options only concern
+ * the login, and may change. */
+constexpr int GIVEN_PLACE = GIVEN_HOST | GIVEN_PORT | GIVEN_START;
 
 struct source_request {
     unsigned given;

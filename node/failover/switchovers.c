@@ -12,7 +12,7 @@
 
 #include <stdio.h>
 
-enum { LEAVE_RETRY_S = 45 }; /* systemd normally allows 90 s for the whole stop */
+constexpr int LEAVE_RETRY_S = 45; /* systemd normally allows 90 s for the whole stop */
 
 bool failover_ask_switchover(struct failover *f, const struct switchover_request *request)
 {

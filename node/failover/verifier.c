@@ -16,10 +16,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    SETTLE_S = 60, /* a new source has a cold cache, so routine passes wait this long */
-    GAP_S = 86400
-};
+constexpr int SETTLE_S = 60; /* a new source has a cold cache, so routine passes wait this long */
+constexpr int GAP_S = 86400;
 
 static bool verifier_is_on(const struct control *control)
 {

@@ -25,21 +25,22 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    WAITS_S = 2,          /* a link or a commit that waits this long is not merely under way */
-    ANSWER_S = 3,         /* the same for a statement, for any bytes, and for a finding */
-    BUSY_BYTES = 1 << 16, /* a link that has read this much is making progress */
-    EVIDENCE_S = 15,      /* the count starts again after this long without a finding */
-    DOUBT_S = 7,          /* after this long without a finding, a failover is not called ready */
-    NOTICED_MS = 1500,
-    RELINK_MS = 700,    /* for a new link to log in, and to get a transaction or a heartbeat */
-    STEADY_COMMITS = 3, /* one slow group can arrive in pieces */
-    TRANSFER_RETRY_S = 5,
-    ASIDE_S = 3600 /* for so long, the lead does not return for speed to a node that gave it up */
-};
+constexpr int WAITS_S = 2;  /* a link or a commit that waits this long is not merely under way */
+constexpr int ANSWER_S = 3; /* the same for a statement, for any bytes, and for a finding */
+constexpr int BUSY_BYTES = 1 << 16; /* a link that has read this much is making progress */
+constexpr int EVIDENCE_S = 15;      /* the count starts again after this long without a finding */
+constexpr int DOUBT_S = 7; /* after this long without a finding, a failover is not called ready */
+constexpr int NOTICED_MS = 1500;
+/* for a new link to log in, and to get a transaction or a heartbeat */
+constexpr int RELINK_MS = 700;
+constexpr int STEADY_COMMITS = 3; /* one slow group can arrive in pieces */
+constexpr int TRANSFER_RETRY_S = 5;
+/* for so long, the lead does not return for speed to a node that gave it up */
+constexpr int ASIDE_S = 3600;
 
 /* The members' reports have these numbers, so they must not change. */
-enum { REPORTED_LARGE = 8, REPORTED_HUNG = 12 };
+constexpr int REPORTED_LARGE = 8;
+constexpr int REPORTED_HUNG = 12;
 static const uint8_t REPORTED[CAUSES] = {[CAUSE_ENDED] = 6,
                                          [CAUSE_SILENT] = 6,
                                          [CAUSE_PATH] = 9,
@@ -64,7 +65,9 @@ static bool watchdog_probes(const struct failover *f)
 /* The server's own errors are about the login, except the one that ends a dump. */
 static bool error_denies_login(uint16_t code)
 {
-    enum { FIRST_OF_CLIENT = 2000, TLS_FAILED = 2026, LAST_OF_CLIENT = 2999 };
+    constexpr int FIRST_OF_CLIENT = 2000;
+    constexpr int TLS_FAILED = 2026;
+    constexpr int LAST_OF_CLIENT = 2999;
     return code == TLS_FAILED ||
            (code && code != ER_DUMP_FATAL && (code < FIRST_OF_CLIENT || code > LAST_OF_CLIENT));
 }
@@ -213,7 +216,7 @@ static unsigned voter_merit(const struct cluster_member_info *m)
 static void observe_successors(const struct failover *f, const struct voters *voters,
                                struct observation *o)
 {
-    enum { MERITS = 8 };
+    constexpr int MERITS = 8;
     /* If the source were gone, the other voters would have said so by now. */
     uint64_t after_ms = setting_number(failover_state(f), SETTING_ID_failover_after) * 1000;
     bool is_deaf = failover_is_silent(f) && silence_length(f) / ENV_MS >= after_ms + NOTICED_MS;

@@ -16,7 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum { PAIR_MAX = 64 << 10 }; /* bytes of a certificate and its key */
+constexpr int PAIR_MAX = 64 << 10; /* bytes of a certificate and its key */
 
 static const char RSA_FILE[] = "rsa-key.pem";
 /* The next certificate, followed by its key. It is renamed when it is to be used, so that a start

@@ -75,11 +75,9 @@ int data_dir_lock(const char *dir, bool make, struct errmsg *em)
 
 /* ---- the node that the directory belongs to ---- */
 
-enum {
-    IDENTITY_FORMAT = 1,
-    IDENTITY_MAX = 4096, /* maximum size of the file, bytes */
-    PATH_BYTES = 4096
-};
+constexpr int IDENTITY_FORMAT = 1;
+constexpr int IDENTITY_MAX = 4096; /* maximum size of the file, bytes */
+constexpr int PATH_BYTES = 4096;
 
 static int make_identity(struct env *env, const char *data_dir, struct identity *id,
                          struct errmsg *em)

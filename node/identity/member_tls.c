@@ -21,7 +21,7 @@
     "[raft] ssl_ca = %s contains a certificate that a node has made for its clients. Members must not trust it; use a CA of your own, or only a secret_file"
 /* clang-format on */
 
-enum { ROUNDS = 200000 /* of the key derivation */ };
+constexpr int ROUNDS = 200000; /* of the key derivation */
 
 /* A node that has neither a secret nor certificates must be the only member, and must listen on a
  * loopback address. Otherwise anybody who can reach it, or has a login on this machine, could

@@ -12,10 +12,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum {
-    SECRET_MIN = 16, /* bytes of the shortest secret that is allowed */
-    SECTOR = 512
-};
+constexpr int SECRET_MIN = 16; /* bytes of the shortest secret that is allowed */
+constexpr int SECTOR = 512;
 
 static const char NEXT[] = "\nnext = ", PREVIOUS[] = "\nprevious = ";
 

@@ -12,7 +12,7 @@
 
 #include "node/admin/config.h"
 
-enum { MEMBER_SECRET_MAX = 1 << 20 /* bytes of the file */ };
+constexpr int MEMBER_SECRET_MAX = 1 << 20; /* bytes of the file */
 
 /* Points into the text of the file. */
 struct secret_file {

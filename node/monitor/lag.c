@@ -20,7 +20,8 @@
 
 /* A note records how many bytes were committed by a certain time. When `notes` is full, a note is
  * dropped if the time since the note before it is less than 1/PRECISION of its age. */
-enum { NOTES = 3600 /* enough for ten years */, PRECISION = 200 };
+constexpr int NOTES = 3600; /* enough for ten years */
+constexpr int PRECISION = 200;
 
 struct lag_note {
     uint64_t at; /* the last time at which `total` still had this value */

@@ -116,7 +116,7 @@ uint64_t loss_count(const char *from, const struct gtid_set *to)
 
 void loss_text(char *text, size_t size, const char *from, const struct gtid_set *to, uint64_t lost)
 {
-    enum { NAMED_MAX = 300 };
+    constexpr int NAMED_MAX = 300;
     struct gtid_set *before, *between = gtids_between(from, to, &before);
     uint64_t n = between ? gtid_lacking_count(between, before) : 0;
     LOCAL_BUF(gtids, 2 * NAMED_MAX);

@@ -22,7 +22,7 @@
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a
  * loss window. The source may have switched it off while we were not connected, and switches it on
  * again when we have caught up. */
-enum { LOSS_GRACE_S = 5 };
+constexpr int LOSS_GRACE_S = 5;
 
 struct loss {
     /* commits have been protected at least once; the counters below count from then on */

@@ -29,15 +29,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    STATEMENT_LIMIT_S = 2, /* seconds in which the source must answer a statement */
-    RETRY_S = 5,           /* seconds until a failed connection is opened again */
-    /* seconds after which waiting commits are reported; shorter waits are normal while the link
-     * reconnects */
-    HANGING_S = 3,
-    REDO_HANGS_S = 5, /* seconds after which a sync of the source's redo log is overdue */
-    CHECK_DOUBLINGS = 12
-};
+constexpr int STATEMENT_LIMIT_S = 2; /* seconds in which the source must answer a statement */
+constexpr int RETRY_S = 5;           /* seconds until a failed connection is opened again */
+/* seconds after which waiting commits are reported; shorter waits are normal while the link
+ * reconnects */
+constexpr int HANGING_S = 3;
+constexpr int REDO_HANGS_S = 5; /* seconds after which a sync of the source's redo log is overdue */
+constexpr int CHECK_DOUBLINGS = 12;
 
 struct source_status monitor_link(const struct monitor *m)
 {
@@ -108,7 +106,7 @@ static void monitor_registered(void *owner, int status, const struct result *)
  * by SHOW REPLICAS on the source. */
 static void monitor_uuid_set(void *owner, int, const struct result *)
 {
-    enum { HOST_MAX = 60 }; /* bytes; sources refuse longer names */
+    constexpr int HOST_MAX = 60; /* bytes; sources refuse longer names */
     struct monitor *m = owner;
     uint64_t id = setting_number(cluster_state(m->cluster), SETTING_ID_cluster_server_id);
     struct register_slave replica = {.server_id = (uint32_t)id};

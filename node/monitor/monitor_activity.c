@@ -11,14 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    SAMPLED_S = 3, /* the age at which the counters are void */
-    SILENT_S = 2,  /* the link has missed four heartbeats */
-    LARGE_BYTES = 1 << 20,
-    ER_TOO_MANY_CONNECTIONS = 1040,
-    CANNOT_CONNECT = 2003,
-    CONNECTION_LOST = 2013
-};
+constexpr int SAMPLED_S = 3; /* the age at which the counters are void */
+constexpr int SILENT_S = 2;  /* the link has missed four heartbeats */
+constexpr int LARGE_BYTES = 1 << 20;
+constexpr int ER_TOO_MANY_CONNECTIONS = 1040;
+constexpr int CANNOT_CONNECT = 2003;
+constexpr int CONNECTION_LOST = 2013;
 
 static uint64_t number_named(const struct result *r, const char *name)
 {
@@ -64,7 +62,8 @@ void monitor_note_variables(struct monitor *m, const struct result *r)
 static void measure_load(const struct monitor *m, const struct source_status *link,
                          struct source_activity *a)
 {
-    enum { IDLE_THREADS = 4 }; /* this sample, the dump, the event scheduler, and one to spare */
+    /* this sample, the dump, the event scheduler, and one to spare */
+    constexpr int IDLE_THREADS = 4;
     const struct monitor_load *l = &m->load;
     uint64_t now = env_now(m->loop);
     bool streams = link->phase == SOURCE_STREAMING;

@@ -14,12 +14,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    /* Number of equal samples after which an alarm about other semi-sync clients begins or ends.
-     * One is not enough: the source also counts connections that died a moment ago. */
-    SUSTAINED = 5,
-    KEPT_INTERVALS = 4096 /* a GTID set with more intervals is not copied every second */
-};
+/* Number of equal samples after which an alarm about other semi-sync clients begins or ends.
+ * One is not enough: the source also counts connections that died a moment ago. */
+constexpr int SUSTAINED = 5;
+constexpr int KEPT_INTERVALS = 4096; /* a GTID set with more intervals is not copied every second */
 
 #define MSG_UNLOGGED \
     "the source has committed without a binlog, so no replica, node or archive has these transactions"

@@ -17,12 +17,11 @@
 
 #include <inttypes.h>
 
-enum {
-    WISH_MS = 500,     /* a wish lapses unless it is repeated within this time */
-    CALM_MS = 200,     /* the leader changes barriers at most this often, unless it is urgent */
-    RESTART_MS = 1000, /* a guard that has died is back within this time */
-    HELD_MS = 1000     /* a group that has waited this long is not merely under way */
-};
+constexpr int WISH_MS = 500; /* a wish lapses unless it is repeated within this time */
+/* the leader changes barriers at most this often, unless it is urgent */
+constexpr int CALM_MS = 200;
+constexpr int RESTART_MS = 1000; /* a guard that has died is back within this time */
+constexpr int HELD_MS = 1000;    /* a group that has waited this long is not merely under way */
 
 static struct feeds *monitor_feeds(const struct monitor *m)
 {

@@ -9,7 +9,8 @@
 #include <string.h>
 
 /* Seconds between two complete checks, and after one that left the verdict unknown. */
-enum { CHECK_EVERY_S = 60, CHECK_AGAIN_S = 1 };
+constexpr int CHECK_EVERY_S = 60;
+constexpr int CHECK_AGAIN_S = 1;
 
 /* A setting that has changed may have its old value again at the next sample, which would then see
  * no change. So that sample has to start another check. */

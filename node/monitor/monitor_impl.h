@@ -83,7 +83,7 @@ struct monitor_load {
     uint64_t link_transactions, link_read; /* at the last tick */
 };
 
-enum { WISHES_MAX = REJOINS_MAX + 4 }; /* at one time; a further one displaces the oldest */
+constexpr int WISHES_MAX = REJOINS_MAX + 4; /* at one time; a further one displaces the oldest */
 
 struct monitor_barrier {
     bool is_proposing;

@@ -21,16 +21,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    ANSWER_S = 60, /* time limit of a statement; one that is given up may keep its connection */
-    RETRY_S = 5,   /* after a lost connection */
-    REFUSED_S = 60,
-    ALIVE_S = 20, /* the longest pause between statements, within the session's wait_timeout */
-    QUIET_S = 1,
-    TOOK_MAX_S = 2, /* ticks have seen a longer wait, unless this node itself was suspended */
-    VALID_S = 5,    /* the age at which a passed test is void */
-    ER_LOCK_TIMEOUT = 1205
-};
+/* time limit of a statement; one that is given up may keep its connection */
+constexpr int ANSWER_S = 60;
+constexpr int RETRY_S = 5; /* after a lost connection */
+constexpr int REFUSED_S = 60;
+/* the longest pause between statements, within the session's wait_timeout */
+constexpr int ALIVE_S = 20;
+constexpr int QUIET_S = 1;
+/* ticks have seen a longer wait, unless this node itself was suspended */
+constexpr int TOOK_MAX_S = 2;
+constexpr int VALID_S = 5; /* the age at which a passed test is void */
+constexpr int ER_LOCK_TIMEOUT = 1205;
 
 static void lock_test_answered(void *owner, int status, const struct result *r);
 

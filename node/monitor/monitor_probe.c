@@ -27,14 +27,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    PAUSE_S = 2,         /* between probes; the next tick makes it three seconds */
-    DENIED_PAUSE_S = 30, /* after a refused login, which the source may log */
-    ANSWER_S = 15,
-    ANSWER_DOUBLINGS = 12,
-    ARRIVAL_S = 60,     /* for a probe that has returned to arrive in the stream */
-    GOOD_TO_RECOVER = 3 /* good probes in a row that end the verdict of an early one */
-};
+constexpr int PAUSE_S = 2;         /* between probes; the next tick makes it three seconds */
+constexpr int DENIED_PAUSE_S = 30; /* after a refused login, which the source may log */
+constexpr int ANSWER_S = 15;
+constexpr int ANSWER_DOUBLINGS = 12;
+constexpr int ARRIVAL_S = 60;      /* for a probe that has returned to arrive in the stream */
+constexpr int GOOD_TO_RECOVER = 3; /* good probes in a row that end the verdict of an early one */
 
 static bool probe_is_enabled(const struct monitor *m)
 {
@@ -222,7 +220,9 @@ static void probe_send(struct monitor *m, enum probe_step step)
 /* MySQL aborts if it cannot write its binlog. MariaDB keeps running, and fails each commit. */
 static bool error_is_of_disk(uint16_t code)
 {
-    enum { WRITE_FAILED = 3, DISK_FULL = 1021, ERROR_ON_WRITE = 1026 };
+    constexpr int WRITE_FAILED = 3;
+    constexpr int DISK_FULL = 1021;
+    constexpr int ERROR_ON_WRITE = 1026;
     return code == WRITE_FAILED || code == DISK_FULL || code == ERROR_ON_WRITE;
 }
 

@@ -74,7 +74,7 @@ void monitor_switch_semi_sync_off(struct monitor *m)
 {
     char sql[128];
     struct dialect dialect = client_dialect(m->client);
-    enum { RELEASE_S = 10 }; /* for the command to change the mode */
+    constexpr int RELEASE_S = 10; /* for the command to change the mode */
     monitor_cancel_probe(m, RELEASE_S, "the source is being released");
     monitor_mark_sent(m, MONITOR_SEMI_SYNC_OFF);
     snprintf(sql, sizeof sql, "SET %s rpl_semi_sync_%s_enabled = OFF", dialect.lasting_scope,

@@ -24,11 +24,9 @@
     " OR Variable_name IN ('Threads_running', 'Threads_connected', 'Connection_errors_max_connections', 'Binlog_commits', 'Binlog_cache_use', 'Binlog_stmt_cache_use', 'Com_insert', 'Com_update', 'Com_delete')"
 /* clang-format on */
 
-enum {
-    /* seconds; if commits wait at the source for so long and none gets its ACK, the link
-     * reconnects */
-    STUCK_S = 5
-};
+/* seconds; if commits wait at the source for so long and none gets its ACK, the link
+ * reconnects */
+constexpr int STUCK_S = 5;
 
 /* ---- settings that describe the binlog ---- */
 

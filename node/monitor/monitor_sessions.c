@@ -16,17 +16,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    ANSWER_S = 10,  /* time limit of a statement */
-    VALID_S = 3,    /* the age at which an answer is void */
-    PROVED_S = 4,   /* longer than the interval of the probe; without a proof, the leader looks */
-    IDLE_S = 10,    /* between two logins, and between statements that keep the connection alive */
-    REFUSED_S = 60, /* between two logins of the cluster's own account */
-    BLIND_S = 5,    /* between two lists that show no other account */
-    /* A long list is expensive, so it is read less often: a second later for so many sessions. */
-    SESSIONS_PER_S = 500,
-    URGENT_SESSIONS_PER_S = 15000
-};
+constexpr int ANSWER_S = 10; /* time limit of a statement */
+constexpr int VALID_S = 3;   /* the age at which an answer is void */
+/* longer than the interval of the probe; without a proof, the leader looks */
+constexpr int PROVED_S = 4;
+/* between two logins, and between statements that keep the connection alive */
+constexpr int IDLE_S = 10;
+constexpr int REFUSED_S = 60; /* between two logins of the cluster's own account */
+constexpr int BLIND_S = 5;    /* between two lists that show no other account */
+/* A long list is expensive, so it is read less often: a second later for so many sessions. */
+constexpr int SESSIONS_PER_S = 500;
+constexpr int URGENT_SESSIONS_PER_S = 15000;
 
 static bool sessions_are_probed(const struct monitor *m)
 {

@@ -6,7 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { TEXT_SIZE = 2048 /* bytes; a longer text or command is cut */ };
+constexpr int TEXT_SIZE = 2048; /* bytes; a longer text or command is cut */
 
 __attribute__((format(printf, 1, 0))) static char *problem_format(const char *fmt, va_list ap)
 {

@@ -10,9 +10,8 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    LOCK_NOTICED_S = 4 /* a global lock may be this much older than the first sign of it */
-};
+/* a global lock may be this much older than the first sign of it */
+constexpr int LOCK_NOTICED_S = 4;
 
 enum list_column { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
 

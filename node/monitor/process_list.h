@@ -6,7 +6,7 @@
 
 #include "protocol/wire/result.h"
 
-enum { PROCESS_USER_SIZE = 33 }; /* bytes; a longer name is cut */
+constexpr int PROCESS_USER_SIZE = 33; /* bytes; a longer name is cut */
 
 /* A session, or only an account, that is responsible for a delay. */
 struct blocker {

@@ -6,13 +6,12 @@
 #include <stdio.h>
 #include <time.h>
 
-enum {
-    LAGS_S = 5,
-    DISK_HANGS_MS = 2000,
-    RESTART_S = 5,      /* seconds; a member that restarts is back by then */
-    LOST_S = 600,       /* seconds; after so long without a quorum, machines may be lost for good */
-    TEXT_MAX = 64 << 10 /* bytes */
-};
+constexpr int LAGS_S = 5;
+constexpr int DISK_HANGS_MS = 2000;
+constexpr int RESTART_S = 5; /* seconds; a member that restarts is back by then */
+/* seconds; after so long without a quorum, machines may be lost for good */
+constexpr int LOST_S = 600;
+constexpr int TEXT_MAX = 64 << 10; /* bytes */
 
 bool quorum_own_address_to_add(const struct cluster *cluster, char *address, size_t size)
 {

@@ -26,11 +26,10 @@
     "If that replica is to protect the commits, run holdfast source set acknowledge=off. Otherwise move the source's replicas to the nodes"
 /* clang-format on */
 
-enum {
-    CANNOT_CONNECT = 2003, /* the error number that MySQL's clients use for a failed connect */
-    UNSEEN_S =
-        10 /* results of the checks are void if the monitor has had no answer for this long */
-};
+/* the error number that MySQL's clients use for a failed connect */
+constexpr int CANNOT_CONNECT = 2003;
+/* results of the checks are void if the monitor has had no answer for this long */
+constexpr int UNSEEN_S = 10;
 
 void verdict_advise_protect(struct problem *p, const char *action, const char *address)
 {
@@ -157,14 +156,15 @@ static void find_unsafe_settings(struct problem_list *list, const struct state *
 /* A server either refuses the login with an expired password, or each statement after it. */
 static bool is_password_expired(uint16_t code)
 {
-    enum { ER_MUST_CHANGE_PASSWORD = 1820, ER_MUST_CHANGE_PASSWORD_LOGIN = 1862 };
+    constexpr int ER_MUST_CHANGE_PASSWORD = 1820;
+    constexpr int ER_MUST_CHANGE_PASSWORD_LOGIN = 1862;
     return code == ER_MUST_CHANGE_PASSWORD || code == ER_MUST_CHANGE_PASSWORD_LOGIN;
 }
 
 /* Names the fittest known replicas. The command checks them again, and takes the best. */
 static void advise_failover(struct problem *p, const struct state *state)
 {
-    enum { HOSTS_MAX = 150 }; /* bytes */
+    constexpr int HOSTS_MAX = 150; /* bytes */
     LOCAL_BUF(hosts, HOSTS_MAX + 2 * MEMBER_ADDRESS_SIZE);
     const struct record_server *s;
     int best = 0;

@@ -10,18 +10,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    SLOW_S = 2,       /* a commit that takes this long is slow */
-    STILL_SLOW_S = 1, /* the same, once writes are reported as slow */
-    STALLED_S = 6,    /* writes are down if a commit takes this long */
-    QUIET_S = 4,      /* longer than the interval of the probe */
-    PROMPT_S = 4,     /* so many seconds of prompt commits end an episode of slow ones */
-    ROUTINE_S = 8,    /* an election or a switchover has ended by then */
-    CONFIRMED_S = 12, /* long enough for any symptom to enter the verdict */
-    LARGE_S = 5,      /* a statement that ran this long before its commit may be large */
-    OVERLOAD_STATEMENTS = 32,
-    HIDDEN_STATEMENTS = 3 /* a long query, a FLUSH TABLES that waits for it, and a write */
-};
+constexpr int SLOW_S = 2;       /* a commit that takes this long is slow */
+constexpr int STILL_SLOW_S = 1; /* the same, once writes are reported as slow */
+constexpr int STALLED_S = 6;    /* writes are down if a commit takes this long */
+constexpr int QUIET_S = 4;      /* longer than the interval of the probe */
+constexpr int PROMPT_S = 4;     /* so many seconds of prompt commits end an episode of slow ones */
+constexpr int ROUTINE_S = 8;    /* an election or a switchover has ended by then */
+constexpr int CONFIRMED_S = 12; /* long enough for any symptom to enter the verdict */
+constexpr int LARGE_S = 5;      /* a statement that ran this long before its commit may be large */
+constexpr int OVERLOAD_STATEMENTS = 32;
+/* a long query, a FLUSH TABLES that waits for it, and a write */
+constexpr int HIDDEN_STATEMENTS = 3;
 
 /* The first symptom that is established gives the verdict. */
 static const struct symptom_row {

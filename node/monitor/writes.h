@@ -116,7 +116,7 @@ struct writes_history {
     uint64_t confirmed; /* for how much longer the last good sign is valid */
 };
 
-enum { WRITES_REASON_SIZE = 256 };
+constexpr int WRITES_REASON_SIZE = 256;
 
 struct writes_verdict {
     enum writes_state state;

@@ -29,12 +29,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    EXIT_REFUSED = 2,   /* exit status */
-    GTIDS_SHOWN = 2000, /* maximum length of the GTID set as it is shown, bytes */
-    ANSWER_SIZE = 16,   /* size of a buffer for the operator's answer */
-    LIST_SIZE = 200     /* size of a buffer for ids of members */
-};
+constexpr int EXIT_REFUSED = 2;   /* exit status */
+constexpr int GTIDS_SHOWN = 2000; /* maximum length of the GTID set as it is shown, bytes */
+constexpr int ANSWER_SIZE = 16;   /* size of a buffer for the operator's answer */
+constexpr int LIST_SIZE = 200;    /* size of a buffer for ids of members */
 
 int report_refusal(const char *text)
 {

@@ -26,7 +26,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { EXIT_DAMAGED = 1, EXIT_UNKNOWN = 2, GTIDS_SHOWN = 300, PATH_BYTES = 4096 };
+constexpr int EXIT_DAMAGED = 1;
+constexpr int EXIT_UNKNOWN = 2;
+constexpr int GTIDS_SHOWN = 300;
+constexpr int PATH_BYTES = 4096;
 
 static void print_set(const char *key, const struct gtid_set *set)
 {

@@ -19,29 +19,32 @@
 #define SYS_landlock_restrict_self 446
 #endif
 
-enum {
-    MAY_EXECUTE = 1 << 0,
-    MAY_WRITE_FILE = 1 << 1,
-    MAY_READ_FILE = 1 << 2,
-    MAY_LIST = 1 << 3,
-    MAY_REMOVE = 1 << 4 | 1 << 5,
-    MAY_MAKE_DEVICE = 1 << 6 | 1 << 11,
-    MAY_MAKE = 1 << 7 | 1 << 8 | 1 << 9, /* directories, files and sockets */
-    MAY_MAKE_LINK = 1 << 10 | 1 << 12,   /* FIFOs and symbolic links */
-    MAY_MOVE = 1 << 13,
-    MAY_TRUNCATE = 1 << 14,
-    MAY_CONNECT = 1 << 16,
+constexpr int MAY_EXECUTE = 1 << 0;
+constexpr int MAY_WRITE_FILE = 1 << 1;
+constexpr int MAY_READ_FILE = 1 << 2;
+constexpr int MAY_LIST = 1 << 3;
+constexpr int MAY_REMOVE = 1 << 4 | 1 << 5;
+constexpr int MAY_MAKE_DEVICE = 1 << 6 | 1 << 11;
+constexpr int MAY_MAKE = 1 << 7 | 1 << 8 | 1 << 9; /* directories, files and sockets */
+constexpr int MAY_MAKE_LINK = 1 << 10 | 1 << 12;   /* FIFOs and symbolic links */
+constexpr int MAY_MOVE = 1 << 13;
+constexpr int MAY_TRUNCATE = 1 << 14;
+constexpr int MAY_CONNECT = 1 << 16;
 
-    OF_A_FILE = MAY_EXECUTE | MAY_WRITE_FILE | MAY_READ_FILE | MAY_TRUNCATE | MAY_CONNECT,
-    READING = MAY_EXECUTE | MAY_READ_FILE | MAY_LIST,
-    WRITING = MAY_READ_FILE | MAY_LIST | MAY_WRITE_FILE | MAY_REMOVE | MAY_MAKE | MAY_MOVE |
-              MAY_TRUNCATE | MAY_CONNECT
-};
+constexpr int OF_A_FILE = MAY_EXECUTE | MAY_WRITE_FILE | MAY_READ_FILE | MAY_TRUNCATE | MAY_CONNECT;
+constexpr int READING = MAY_EXECUTE | MAY_READ_FILE | MAY_LIST;
+constexpr int WRITING = MAY_READ_FILE | MAY_LIST | MAY_WRITE_FILE | MAY_REMOVE | MAY_MAKE |
+                        MAY_MOVE | MAY_TRUNCATE | MAY_CONNECT;
 
 /* The versions of Landlock that introduced each right. The first version always forbids moving a
  * file to another directory, which RENAME TABLE does. So it cannot be used. */
-enum { VERSION_MOVE = 2, VERSION_TRUNCATE = 3, VERSION_SCOPES = 6, VERSION_CONNECT = 9 };
-enum { ASK_VERSION = 1, RULE_PATH = 1, SCOPE_SOCKETS_AND_SIGNALS = 3 };
+constexpr int VERSION_MOVE = 2;
+constexpr int VERSION_TRUNCATE = 3;
+constexpr int VERSION_SCOPES = 6;
+constexpr int VERSION_CONNECT = 9;
+constexpr int ASK_VERSION = 1;
+constexpr int RULE_PATH = 1;
+constexpr int SCOPE_SOCKETS_AND_SIGNALS = 3;
 
 static const struct {
     const char *path;

@@ -13,7 +13,7 @@
 
 #include "protocol/base/err.h"
 
-enum { CONFINE_PATHS = 4 };
+constexpr int CONFINE_PATHS = 4;
 
 /* Each path is a file, or a directory with all that is below it. NULL and missing ones are skipped.
  */

@@ -24,7 +24,7 @@ static struct {
     int type; /* systemd's RestrictNamespaces forbids a setns() that names none */
     int fd;
 } namespaces[] = {{"user", CLONE_NEWUSER, 0}, {"ipc", CLONE_NEWIPC, 0}, {"net", CLONE_NEWNET, 0}};
-enum { N_NAMESPACES = sizeof namespaces / sizeof *namespaces };
+constexpr int N_NAMESPACES = sizeof namespaces / sizeof *namespaces;
 
 static bool no_network_write(const char *path, const char *text)
 {

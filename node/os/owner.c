@@ -22,9 +22,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { LINKS_MAX = 40 /* in one path, as in the kernel */, NO_GROUP = 65534 };
+constexpr int LINKS_MAX = 40; /* in one path, as in the kernel */
+constexpr int NO_GROUP = 65534;
 /* Neither the distributions nor systemd allocate 65520 to 65533. */
-enum { DOWNLOADER_ID = 65529 };
+constexpr int DOWNLOADER_ID = 65529;
 
 /* ---- who controls a path ---- */
 

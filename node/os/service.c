@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { TEXT_SIZE = 700 }; /* bytes */
+constexpr int TEXT_SIZE = 700; /* bytes */
 
 void service_notify(const char *fmt, ...)
 {

@@ -21,13 +21,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    PAUSE_S = 2,     /* seconds after a failure in which a server is not tried */
-    DEMOTION_S = 30, /* seconds after a failure in which it is tried last */
-    BROKEN_OFF_MAX = 32,
-    BLOCKING_PAUSE_S = 30, /* the first pause after BROKEN_OFF_MAX logins */
-    CONFIRM_TRIES = 10     /* each takes a second at most; together they outlast an election */
-};
+constexpr int PAUSE_S = 2;     /* seconds after a failure in which a server is not tried */
+constexpr int DEMOTION_S = 30; /* seconds after a failure in which it is tried last */
+constexpr int BROKEN_OFF_MAX = 32;
+constexpr int BLOCKING_PAUSE_S = 30; /* the first pause after BROKEN_OFF_MAX logins */
+/* each takes a second at most; together they outlast an election */
+constexpr int CONFIRM_TRIES = 10;
 
 struct assignment {
     uint32_t connection_id, server_id;

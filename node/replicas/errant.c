@@ -55,7 +55,7 @@ struct errant {
  * Failure modes: the source is not followed or does not answer, or this node does not lead any
  * more: the replica is not judged, and nothing is said against it. */
 
-enum { QUESTION_MAX = JUDGED_GTIDS_MAX + 4096 }; /* bytes of a question to the leader */
+constexpr int QUESTION_MAX = JUDGED_GTIDS_MAX + 4096; /* bytes of a question to the leader */
 
 struct judge_verdict {
     const char *unknown;     /* why the replica could not be judged; NULL: it was judged */
@@ -438,13 +438,13 @@ void judge_asked(struct control *control, uint64_t from, uint64_t ticket, struct
 
 /* ==== the node that the replica is connected to ==== */
 
-enum {
-    LOOK_S = 1,        /* seconds between two comparisons with what this node holds */
-    HOLD_S = 5,        /* seconds after which a replica is served although it could not be judged */
-    AGAIN_S = 2,       /* seconds after which the leader is asked again if it gave no verdict */
-    AGAIN_FINE_S = 30, /* seconds until the leader is asked again if it found nothing errant */
-    NAMED_MAX = 2000   /* maximum length of the GTIDs in a log line, bytes */
-};
+constexpr int LOOK_S = 1; /* seconds between two comparisons with what this node holds */
+/* seconds after which a replica is served although it could not be judged */
+constexpr int HOLD_S = 5;
+constexpr int AGAIN_S = 2; /* seconds after which the leader is asked again if it gave no verdict */
+/* seconds until the leader is asked again if it found nothing errant */
+constexpr int AGAIN_FINE_S = 30;
+constexpr int NAMED_MAX = 2000; /* maximum length of the GTIDs in a log line, bytes */
 
 struct suspect {
     struct suspect *next;

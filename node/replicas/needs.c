@@ -3,7 +3,7 @@
 
 #include "raft/state/settings.h"
 
-enum { NEW_DUMP_S = 10 }; /* seconds in which a dump counts as being where it began */
+constexpr int NEW_DUMP_S = 10; /* seconds in which a dump counts as being where it began */
 
 size_t replica_go_back(const struct filelist *files, size_t at, uint64_t position, uint64_t margin)
 {

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SIGHTING_VALID_S = 10 }; /* longer than an election, during which nothing is reported */
+constexpr int SIGHTING_VALID_S = 10; /* longer than an election, during which nothing is reported */
 
 /* ---- absences ---- */
 
@@ -229,7 +229,7 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
 /* The lag of a server that applies nothing grows exactly as fast as the time. */
 static void carry_over(const struct sighting *last, struct sighting *s)
 {
-    enum { ROUNDING_S = 2 };
+    constexpr int ROUNDING_S = 2;
     uint64_t lag_if_stuck = last->advanced_lag + (s->at - last->advanced_at) / ENV_S;
     if (!s->ip[0]) {
         memcpy(s->ip, last->ip, sizeof s->ip);

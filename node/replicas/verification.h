@@ -4,7 +4,7 @@
 
 #include "node/admin/control.h"
 
-enum { VERIFIER_REPLICAS_MAX = 256 };
+constexpr int VERIFIER_REPLICAS_MAX = 256;
 
 /* Appends the cells for MATCH_COLUMNS. */
 void sql_put_verification(struct table *table, const struct control *control, uint32_t server_id);

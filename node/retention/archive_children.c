@@ -20,10 +20,8 @@
 #include <strings.h>
 #include <sys/resource.h>
 
-enum {
-    NICENESS = 10,      /* the node and the database server get the processor first */
-    VARIABLES_MAX = 256 /* of a child's environment */
-};
+constexpr int NICENESS = 10;       /* the node and the database server get the processor first */
+constexpr int VARIABLES_MAX = 256; /* of a child's environment */
 
 extern char **environ;
 

@@ -9,7 +9,8 @@
 #include "node/retention/retention_impl.h"
 
 /* Both have to be reached for a new record, so an idle cluster writes none. */
-enum { STORE_S = 10, STORE_BYTES = 1 << 20 };
+constexpr int STORE_S = 10;
+constexpr int STORE_BYTES = 1 << 20;
 
 static const struct binlog_history *stored_history(const struct control *control)
 {

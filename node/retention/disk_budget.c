@@ -19,7 +19,7 @@
 /* bytes that a fetch leaves for the Raft log, on a disk that is not shared */
 #define LOG_ROOM (256ull << 20)
 
-enum { REPORT_VALID_S = 2 };
+constexpr int REPORT_VALID_S = 2;
 
 static uint64_t less_by(uint64_t a, uint64_t b)
 {

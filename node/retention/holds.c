@@ -24,11 +24,10 @@
 #define LEAST_DEFAULT_BYTES (UINT64_C(50) << 30)
 #define NO_FILE SIZE_MAX
 
-enum {
-    SECOND_US = 1000000,
-    SEEN_STEPS = 20, /* while a reader is connected, this is stored 20x in the time of its hold */
-    SEEN_MAX_S = 600 /* but at least this often */
-};
+constexpr int SECOND_US = 1000000;
+/* while a reader is connected, this is stored 20x in the time of its hold */
+constexpr int SEEN_STEPS = 20;
+constexpr int SEEN_MAX_S = 600; /* but at least this often */
 
 static const struct state *state_of(const struct control *control)
 {

@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { LEASE_S = 600, LEASE_MIN_S = 30 };
+constexpr int LEASE_S = 600;
+constexpr int LEASE_MIN_S = 30;
 
 void inventory_note_term(struct control *control)
 {

@@ -305,11 +305,9 @@ void purge_entry(const struct state *state, size_t n, struct buf *entry)
  * Failure modes: a file whose time cannot be read stays, and an error is logged. A due file that a
  * replica needs stays, and a warning names it once. */
 
-enum {
-    LOOK_S = 10,          /* seconds between two checks */
-    HURRIED_LOOK_S = 2,   /* the same, while a disk may fill soon */
-    ARCHIVE_BEHIND_S = 10 /* seconds in which a working archive takes a closed file */
-};
+constexpr int LOOK_S = 10;           /* seconds between two checks */
+constexpr int HURRIED_LOOK_S = 2;    /* the same, while a disk may fill soon */
+constexpr int ARCHIVE_BEHIND_S = 10; /* seconds in which a working archive takes a closed file */
 
 static const struct state *state_of(const struct retention *r)
 {

@@ -20,14 +20,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    FILES_MAX = 64, /* files in one answer */
-    /* The uploader needs the name of the file after a closed one, however large the GTID sets are.
-     */
-    FILES_MIN = 2,
-    ANSWER_MAX = 512 << 10, /* bytes after which no further file is added to an answer */
-    SET_MAX = 64 << 20      /* bytes of an encoded GTID set */
-};
+constexpr int FILES_MAX = 64; /* files in one answer */
+/* The uploader needs the name of the file after a closed one, however large the GTID sets are.
+ */
+constexpr int FILES_MIN = 2;
+constexpr int ANSWER_MAX = 512 << 10; /* bytes after which no further file is added to an answer */
+constexpr int SET_MAX = 64 << 20;     /* bytes of an encoded GTID set */
 
 static void put_file_name(struct table *t, uint64_t era, const char *name)
 {

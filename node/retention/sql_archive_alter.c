@@ -19,7 +19,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { EXPIRE_AT_ONCE = 64 /* files */ };
+constexpr int EXPIRE_AT_ONCE = 64; /* files */
 
 #define COPY_TEXT(to, from) snprintf(to, sizeof to, "%s", from)
 

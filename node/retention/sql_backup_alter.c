@@ -15,7 +15,7 @@
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 
-enum { ID_AGE_MAX_S = 300 };
+constexpr int ID_AGE_MAX_S = 300;
 
 /* The strings belong to the statement, which lives until the reply. */
 struct backup_step {

@@ -78,7 +78,7 @@ void sql_show_backup_id(struct sql_call *call)
  * the GTIDs in the log names the end of the log, and the caller then asks about that position. */
 void sql_check_archived(struct sql_call *call)
 {
-    enum { HURRY_S = 3 };
+    constexpr int HURRY_S = 3;
     const struct state *state = cluster_state(call->control->cluster);
     const struct record_archive *a = state_archive(state);
     const char *text = sql_take_string(call), *name = state->file.name;

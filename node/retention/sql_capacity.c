@@ -57,7 +57,7 @@ static void capacity_check_retention(struct capacity_check *c)
 
 static void capacity_check_holds(struct capacity_check *c)
 {
-    enum { ORDINARY_LAG_S = 600 };
+    constexpr int ORDINARY_LAG_S = 600;
     uint64_t most = setting_number(c->state, SETTING_ID_replica_holds_most);
     if (most && most < binlog_rate_bytes(c->rate, ORDINARY_LAG_S)) {
         WARN(

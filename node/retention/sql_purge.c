@@ -21,7 +21,8 @@
 #include <string.h>
 
 /* error numbers of MySQL */
-enum { WARN_PURGE_LOG_IN_USE = 1867, UNKNOWN_TARGET_BINLOG = 1373 };
+constexpr int WARN_PURGE_LOG_IN_USE = 1867;
+constexpr int UNKNOWN_TARGET_BINLOG = 1373;
 
 struct purge_asked {
     bool force, dry_run;

@@ -15,11 +15,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    SILENT_S = 5,     /* seconds without a report after which a member is replaced */
-    OTHERS_S = 3,     /* seconds for which a new leader waits for another member to offer */
-    FORGIVEN_S = 600, /* seconds after which a failure no longer counts against a member */
-};
+constexpr int SILENT_S = 5; /* seconds without a report after which a member is replaced */
+constexpr int OTHERS_S = 3; /* seconds for which a new leader waits for another member to offer */
+/* seconds after which a failure no longer counts against a member */
+constexpr int FORGIVEN_S = 600;
 
 const struct uploaders *uploaders_known(const struct control *control)
 {

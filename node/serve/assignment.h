@@ -8,7 +8,7 @@
 #include "protocol/wire/server_key.h"
 #include "raft/state/entry.h"
 
-enum { ASSIGNMENT_REASON_SIZE = 400 };
+constexpr int ASSIGNMENT_REASON_SIZE = 400;
 
 enum assignment_verb {
     ASSIGNMENT_OPEN, /* asks for a server; the answer is ASSIGNMENT_GRANTED or ASSIGNMENT_REFUSED */

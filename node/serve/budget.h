@@ -15,13 +15,11 @@
 #include <stdatomic.h>
 #include <stddef.h>
 
-enum {
-    BUDGET_ALL = 96 << 20,   /* bytes for all sessions */
-    BUDGET_EACH = 48 << 20,  /* bytes for the sessions of one account */
-    BUDGET_SMALL = 64 << 10, /* bytes that a session always gets */
-    /* number of counters; accounts whose names have the same hash share one */
-    BUDGET_ACCOUNTS = 4096
-};
+constexpr int BUDGET_ALL = 96 << 20;   /* bytes for all sessions */
+constexpr int BUDGET_EACH = 48 << 20;  /* bytes for the sessions of one account */
+constexpr int BUDGET_SMALL = 64 << 10; /* bytes that a session always gets */
+/* number of counters; accounts whose names have the same hash share one */
+constexpr int BUDGET_ACCOUNTS = 4096;
 
 struct budget {
     _Atomic size_t all, of_account[BUDGET_ACCOUNTS]; /* bytes */

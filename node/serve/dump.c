@@ -31,7 +31,7 @@
 
 /* A filter may hide nearly everything, so that the queue never fills. After this many bytes the
  * dump pauses, and the worker serves its other clients. */
-enum { EXAMINED_MAX = 8 << 20 };
+constexpr int EXAMINED_MAX = 8 << 20;
 /* time between two checks whether a dump gets the memory that it waits for */
 #define MEMORY_RETRY (50 * ENV_MS)
 
@@ -488,7 +488,7 @@ void dump_begin(struct session *s, const struct packet *packet)
  * for errant transactions. The limit is there because the loop also acknowledges commits, and must
  * not be blocked. The other intervals are checked when the replica connects again and this node
  * holds the first ones. */
-enum { AHEAD_MAX = 1000 };
+constexpr int AHEAD_MAX = 1000;
 
 void dump_held(struct dump *d, const struct gtid_set *held)
 {

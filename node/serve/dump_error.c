@@ -175,7 +175,7 @@ void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid)
  * end. */
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
 {
-    enum { SHOWN = 200 };
+    constexpr int SHOWN = 200;
     LOCAL_BUF(set, 2 * SHOWN);
     char name[GTID_TEXT_SIZE] = "";
     struct gtid gtid;

@@ -124,10 +124,9 @@ bool dump_filter_server_checked(struct dump *d, const struct reply *reply)
 
 /* ---- memory ---- */
 
-enum {
-    HOLDS_LEAST = 8 << 20, /* bytes; a dump between two events may keep this much */
-    HOLDS_MAX = 128 << 20 /* bytes for the dumps of one account on one worker, and one more event */
-};
+constexpr int HOLDS_LEAST = 8 << 20; /* bytes; a dump between two events may keep this much */
+/* bytes for the dumps of one account on one worker, and one more event */
+constexpr int HOLDS_MAX = 128 << 20;
 
 void dump_filter_count_memory(struct dump *d)
 {

@@ -8,13 +8,11 @@
 #include "protocol/binlog/filter.h"
 #include "storage/iterator.h"
 
-enum {
-    DUMP_EVENT = 12 << 10, /* bytes; larger events are sent in pieces */
-    /* bytes that may always wait for a replica, however many replicas there are */
-    DUMP_QUEUE_MIN = 16 << 10,
-    /* maximum bytes of an event that the node makes itself; a GTID_LIST can be large */
-    DUMP_ARTIFICIAL_MAX = 64 << 20
-};
+constexpr int DUMP_EVENT = 12 << 10; /* bytes; larger events are sent in pieces */
+/* bytes that may always wait for a replica, however many replicas there are */
+constexpr int DUMP_QUEUE_MIN = 16 << 10;
+/* maximum bytes of an event that the node makes itself; a GTID_LIST can be large */
+constexpr int DUMP_ARTIFICIAL_MAX = 64 << 20;
 
 enum dump_mode {
     DUMP_BY_POSITION,

@@ -22,26 +22,30 @@
 #include <string.h>
 
 /* values of @mariadb_slave_capability; each includes the lower ones */
-enum { KNOWS_ANNOTATE = 1, TOLERATES_HOLES = 2, KNOWS_CHECKPOINT = 3, KNOWS_GTID = 4 };
+constexpr int KNOWS_ANNOTATE = 1;
+constexpr int TOLERATES_HOLES = 2;
+constexpr int KNOWS_CHECKPOINT = 3;
+constexpr int KNOWS_GTID = 4;
 
 /* offsets and flags in the header of an event */
-enum { TYPE_AT = 4, FLAGS_AT = 17, FLAG_THREAD_SPECIFIC = 0x04, FLAG_SUPPRESS_USE = 0x08 };
+constexpr int TYPE_AT = 4;
+constexpr int FLAGS_AT = 17;
+constexpr int FLAG_THREAD_SPECIFIC = 0x04;
+constexpr int FLAG_SUPPRESS_USE = 0x08;
 
 /* offsets, lengths and codes in the body of an event */
-enum {
-    /* bytes: thread 4, seconds 4, length of the database's name 1, error 2, length of the status
-     * variables 2 */
-    QUERY_HEADER = 13,
-    STATUS_LENGTH_AT = 11,
-    STATUS_TIME_ZONE = 5,
-    STATUS_CATALOG = 6,
-    GTID_FLAGS_AT = 12,
-    /* bytes of the shortest event that does nothing: a user variable with a name of one letter and
-     * the value NULL */
-    DUMMY_MIN = 6,
-    /* bytes of the shortest statement: no database, one letter */
-    DUMMY_QUERY_MIN = QUERY_HEADER + 1 + 1
-};
+/* bytes: thread 4, seconds 4, length of the database's name 1, error 2, length of the status
+ * variables 2 */
+constexpr int QUERY_HEADER = 13;
+constexpr int STATUS_LENGTH_AT = 11;
+constexpr int STATUS_TIME_ZONE = 5;
+constexpr int STATUS_CATALOG = 6;
+constexpr int GTID_FLAGS_AT = 12;
+/* bytes of the shortest event that does nothing: a user variable with a name of one letter and
+ * the value NULL */
+constexpr int DUMMY_MIN = 6;
+/* bytes of the shortest statement: no database, one letter */
+constexpr int DUMMY_QUERY_MIN = QUERY_HEADER + 1 + 1;
 
 static enum dump_rewrite choose_rewrite(const struct dump *d, const struct iterator_event *ev)
 {
@@ -106,7 +110,7 @@ static bool make_begin(uint8_t *event, size_t n)
 {
     static const char text[] = "BEGIN";
     uint8_t *body = event + EVENT_HEADER_SIZE;
-    enum { MIN = QUERY_HEADER + 1 + sizeof text - 1 };
+    constexpr int MIN = QUERY_HEADER + 1 + sizeof text - 1;
     size_t more = n - MIN;
     if (n < MIN || more == 1 || more > 2 + UINT8_MAX || body[GTID_FLAGS_AT] & GTID_PREPARED_XA) {
         return false;

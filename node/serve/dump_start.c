@@ -124,7 +124,8 @@ void dump_put_stand_in(struct dump *d)
 
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
 {
-    enum { WARN_EVERY_S = 60, STARVED_S = 10 };
+    constexpr int WARN_EVERY_S = 60;
+    constexpr int STARVED_S = 10;
     if (rv != ITERATOR_WAITS && (rv != ITERATOR_UNAVAILABLE || d->is_search || d->non_block)) {
         d->waits_since = 0;
         return false;
@@ -178,7 +179,7 @@ static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
  * restarted there (created_0). */
 static bool has_first_transaction(struct dump *d)
 {
-    enum { EVENTS_MAX = 8 }; /* the GTID event is among the first events of a file */
+    constexpr int EVENTS_MAX = 8; /* the GTID event is among the first events of a file */
     struct iterator *iterator = nullptr;
     struct iterator_event ev;
     uint64_t era, offset;

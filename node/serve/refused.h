@@ -13,7 +13,8 @@
 #include <stdint.h>
 
 /* REFUSED_MAX: clients on the list. REFUSED_SHOWN_S: seconds that a client stays on it. */
-enum { REFUSED_MAX = 16, REFUSED_SHOWN_S = 86400 };
+constexpr int REFUSED_MAX = 16;
+constexpr int REFUSED_SHOWN_S = 86400;
 
 struct refused_client {
     char user[97];

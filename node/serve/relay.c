@@ -24,15 +24,14 @@
     "the relay passes on only reads and locks, one statement at a time and without a version comment or line comment before it"
 /* clang-format on */
 
-enum {
-    OUTPUT_MAX = 256 << 10, /* bytes that may wait for the client */
-    HOLD_S = 2,             /* seconds after the wait for which a read may still hold back dumps */
-    START_S = 10, /* seconds for which a session counts as starting: see relay_lose_server */
-    ALONE_S = 5,  /* seconds after which a ping ends a session that has no server */
-    ER_UNSUPPORTED_PS = 1295,
-    /* The node's prepared statements get the ids above this one. Those of a server stay below. */
-    FIRST_ID_OF_NODE = 0x7fffffff
-};
+constexpr int OUTPUT_MAX = 256 << 10; /* bytes that may wait for the client */
+constexpr int HOLD_S = 2; /* seconds after the wait for which a read may still hold back dumps */
+/* seconds for which a session counts as starting: see relay_lose_server */
+constexpr int START_S = 10;
+constexpr int ALONE_S = 5; /* seconds after which a ping ends a session that has no server */
+constexpr int ER_UNSUPPORTED_PS = 1295;
+/* The node's prepared statements get the ids above this one. Those of a server stay below. */
+constexpr int FIRST_ID_OF_NODE = 0x7fffffff;
 
 static _Atomic size_t *reads_of_account(const struct relay *r)
 {

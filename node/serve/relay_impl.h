@@ -8,7 +8,8 @@
 #include "node/source/client.h"
 #include "protocol/wire/response.h"
 
-enum { RELAY_ANSWER_S = 10 }; /* seconds for a server's answer to a query of the relay itself */
+/* seconds for a server's answer to a query of the relay itself */
+constexpr int RELAY_ANSWER_S = 10;
 
 enum relay_phase {
     RELAY_UNUSED,   /* no statement has needed a server yet */

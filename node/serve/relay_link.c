@@ -21,7 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ATTEMPTS_MAX = 3 };
+constexpr int ATTEMPTS_MAX = 3;
 
 /* The capabilities that change a server's responses. CAP_MULTI_STATEMENTS is left out, so that the
  * server runs only the statement that was routed. */

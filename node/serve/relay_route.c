@@ -57,7 +57,7 @@ static bool has_at(const char *text, size_t n, size_t at, const char *part)
 /* Returns the length of the beginning that consists of words and ordinary comments. */
 static size_t head_length(const char *text, size_t n)
 {
-    enum { WORDS_MAX = 4 };
+    constexpr int WORDS_MAX = 4;
     size_t at = 0;
     for (int words = 0; at < n && words < WORDS_MAX;) {
         bool is_comment = has_at(text, n, at, "/*") && !has_at(text, n, at, "/*!") &&
@@ -208,7 +208,7 @@ enum relay_route relay_route_of(const char *text, size_t n)
     size_t prefix = timeout_prefix_length(text, n);
     text += prefix;
     n -= prefix;
-    enum { N_ROUTES = sizeof ROUTES / sizeof *ROUTES };
+    constexpr int N_ROUTES = sizeof ROUTES / sizeof *ROUTES;
     struct sql_tokens head_tokens, all;
     size_t length = head_length(text, n), bad, row = 0;
     if (sql_lex(text, length, &head_tokens, &bad)) {

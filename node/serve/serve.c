@@ -24,31 +24,30 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum {
-    WORKERS_MAX = 64,
-    /* Connections beyond max_connections, for logins and for the accounts that have a reserve
-     * (budget.h). The local socket gets more, so that the jobs and an operator can always log in.
-     */
-    SESSIONS_RESERVED = 256,
-    SESSIONS_LOCAL = 64,
-    PARKED_MAX = 1024, /* connections that wait until the node is ready; more are closed */
-    /* connections above the limit that may get error 1040 at the same time; more are just closed */
-    SESSIONS_REFUSED = 256,
-    DESCRIPTORS_RESERVED = 128, /* file descriptors for files, iterators and the source */
-    /* free memory is returned to the system only after a peak of at least this many sessions */
-    CROWD = 64,
-    /* milliseconds; a client that has not logged in after this time may be dropped to make room for
-     * a new one */
-    SILENT_MS = 300,
-    SLOT_BUCKETS = 1024,     /* buckets of the hash table of sessions */
-    DEPARTED_SHOWN_S = 3600, /* seconds for which a replica that has left is listed */
-    /* If the list of replicas that have left is full, an account with this many entries loses its
-     * own oldest entry. Otherwise the oldest entry of all accounts is dropped. */
-    DEPARTED_EACH = 32,
-    /* Seconds after which sent bytes have certainly arrived. If the peer had not confirmed them,
-     * the connection would have ended before (UNCONFIRMED_MS in node/uv/env_uv_stream.c). */
-    SETTLED_S = 70
-};
+constexpr int WORKERS_MAX = 64;
+/* Connections beyond max_connections, for logins and for the accounts that have a reserve
+ * (budget.h). The local socket gets more, so that the jobs and an operator can always log in.
+ */
+constexpr int SESSIONS_RESERVED = 256;
+constexpr int SESSIONS_LOCAL = 64;
+/* connections that wait until the node is ready; more are closed */
+constexpr int PARKED_MAX = 1024;
+/* connections above the limit that may get error 1040 at the same time; more are just closed */
+constexpr int SESSIONS_REFUSED = 256;
+constexpr int DESCRIPTORS_RESERVED = 128; /* file descriptors for files, iterators and the source */
+/* free memory is returned to the system only after a peak of at least this many sessions */
+constexpr int CROWD = 64;
+/* milliseconds; a client that has not logged in after this time may be dropped to make room for
+ * a new one */
+constexpr int SILENT_MS = 300;
+constexpr int SLOT_BUCKETS = 1024;     /* buckets of the hash table of sessions */
+constexpr int DEPARTED_SHOWN_S = 3600; /* seconds for which a replica that has left is listed */
+/* If the list of replicas that have left is full, an account with this many entries loses its
+ * own oldest entry. Otherwise the oldest entry of all accounts is dropped. */
+constexpr int DEPARTED_EACH = 32;
+/* Seconds after which sent bytes have certainly arrived. If the peer had not confirmed them,
+ * the connection would have ended before (UNCONFIRMED_MS in node/uv/env_uv_stream.c). */
+constexpr int SETTLED_S = 70;
 /* the defaults of queue_each and queue_all in struct serve_limits */
 #define QUEUE_EACH ((size_t)256 << 10)
 #define QUEUE_ALL ((size_t)32 << 20)

@@ -30,13 +30,11 @@
 /* time limit of a login */
 #define LOGIN_LIMIT (10 * ENV_S)
 
-enum {
-    LOGIN_PACKET_MAX = 16 << 10, /* bytes of a packet before the login is complete */
-    /* bytes of a packet, uncompressed, for accounts that are not for replicas */
-    PACKET_MAX = 4 << 20,
-    /* the same for accounts of replicas: a GTID set with a million intervals is that large */
-    REPLICA_PACKET_MAX = 16 << 20
-};
+constexpr int LOGIN_PACKET_MAX = 16 << 10; /* bytes of a packet before the login is complete */
+/* bytes of a packet, uncompressed, for accounts that are not for replicas */
+constexpr int PACKET_MAX = 4 << 20;
+/* the same for accounts of replicas: a GTID set with a million intervals is that large */
+constexpr int REPLICA_PACKET_MAX = 16 << 20;
 
 static void count_failed_login(struct session *s, const char *why);
 
@@ -242,19 +240,23 @@ static uint32_t server_of_account(const char *user)
     return !strcmp(user, replica) || !strcmp(user, gate) ? server_id : 0;
 }
 
+constexpr int OF_SOCKET = 256;
+constexpr int OF_SERVER = 8;
+
 /* The node's jobs and holdfast-watch use the local socket. */
 static size_t session_reserve(const struct session *s)
 {
-    enum { OF_SOCKET = 256, OF_SERVER = 8 };
     return s->sql.by_socket ? OF_SOCKET : server_of_account(s->sql.user) ? OF_SERVER : 0;
 }
+
+constexpr int LINES_OF_ADMIN = 20;
 
 /* Gates, probes and monitoring systems log in all the time. So a client gets a limited number of
  * lines in each period, and its further logins are counted in its next line. The node's own jobs
  * are logged only at the debug level. */
 static void log_login(const struct session *s, const struct server_auth_result *r)
 {
-    enum { PERIOD_S = 600, LINES_OF_ADMIN = 20 };
+    constexpr int PERIOD_S = 600;
     struct audit_author author = sql_session_author(&s->sql);
     struct author_text who = sql_author_text(&author);
     uint32_t sum = crc32c_of(0, who.text, strlen(who.text));

@@ -14,12 +14,11 @@
 
 struct server_auth;
 
-enum {
-    /* If more bytes than this wait for the client, its next statement does not run yet. */
-    SESSION_ANSWERS_MAX = 1 << 20,
-    /* the status flags that last from one statement to the next */
-    SESSION_STATUS_FLAGS = STATUS_IN_TRANSACTION | STATUS_AUTOCOMMIT | STATUS_NO_BACKSLASH_ESCAPES
-};
+/* If more bytes than this wait for the client, its next statement does not run yet. */
+constexpr int SESSION_ANSWERS_MAX = 1 << 20;
+/* the status flags that last from one statement to the next */
+constexpr int SESSION_STATUS_FLAGS = STATUS_IN_TRANSACTION | STATUS_AUTOCOMMIT |
+                                     STATUS_NO_BACKSLASH_ESCAPES;
 
 enum session_state {
     SESSION_LOGIN,   /* the login, limited by a timer */

@@ -99,7 +99,8 @@ void session_run(struct session *s, const char *text, size_t n, bool binary)
 /* An answer is OK, an error, or rows. Rows are sent as text, or in binary form for a prepared
  * statement. */
 
-enum { TEXT_CHARS = 1024 }; /* the width that clients are told for a text column, in characters */
+/* the width that clients are told for a text column, in characters */
+constexpr int TEXT_CHARS = 1024;
 
 static struct column describe_column(const struct table *t, size_t i)
 {
@@ -234,11 +235,9 @@ void session_put_reply(struct session *s, struct reply *reply)
 
 /* ---- prepared statements ---- */
 
-enum {
-    PREPARED_MAX = 1024, /* statements of one session */
-    /* bytes of all statements of one session: texts, parameters and long data */
-    PREPARED_BYTES_MAX = 8 << 20
-};
+constexpr int PREPARED_MAX = 1024; /* statements of one session */
+/* bytes of all statements of one session: texts, parameters and long data */
+constexpr int PREPARED_BYTES_MAX = 8 << 20;
 
 struct prepared {
     struct prepared *next;

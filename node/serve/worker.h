@@ -19,7 +19,7 @@
 struct session;
 struct dump;
 
-enum { WORKER_BUCKETS = 256 };
+constexpr int WORKER_BUCKETS = 256;
 
 /* The part of `struct serve` that may outlive it. A statement that runs on the loop, and a dump
  * that waits for the cluster, each hold a reference: their answers may arrive after serve_close. */

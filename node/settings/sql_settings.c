@@ -17,7 +17,7 @@
 
 #define PREFIX "holdfast_"
 
-enum { PAUSE_MAX_S = 7 * 86400 + 60 }; /* a minute is for the difference of the clocks */
+constexpr int PAUSE_MAX_S = 7 * 86400 + 60; /* a minute is for the difference of the clocks */
 
 /* Looks at the next tokens: [GLOBAL|PERSIST|SESSION|LOCAL] name, or @@[scope.]name. Returns the
  * token with the name, or NULL if it lacks the prefix of settings. *global: was GLOBAL or PERSIST

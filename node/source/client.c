@@ -21,7 +21,8 @@
 #include <string.h>
 
 /* LOGIN_S: seconds for connect and login. ANSWER_MAX: bytes of one answer. */
-enum { LOGIN_S = 10, ANSWER_MAX = 8 << 20 };
+constexpr int LOGIN_S = 10;
+constexpr int ANSWER_MAX = 8 << 20;
 
 enum client_phase {
     CLIENT_LOGIN,
@@ -268,7 +269,7 @@ static void client_answer_packet(struct client *c, const struct packet *p)
 
 static void client_dump_packet(struct client *c, const struct packet *p)
 {
-    enum { ERR_PACKET = 0xff };
+    constexpr int ERR_PACKET = 0xff;
     env_timer_stop(&c->timer);
     c->phase = CLIENT_DUMPED;
     c->answer(c->owner, packet_kind(p) == ERR_PACKET ? E_PEER : 0, &c->result);

@@ -22,7 +22,8 @@
 #include <inttypes.h>
 #include <sys/queue.h>
 
-enum { FEEDS_OF_SERVER_MAX = 4, FEEDS_MAX = 2 * SERVERS_MAX };
+constexpr int FEEDS_OF_SERVER_MAX = 4;
+constexpr int FEEDS_MAX = 2 * SERVERS_MAX;
 
 struct feed {
     LIST_ENTRY(feed) link;

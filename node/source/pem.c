@@ -13,7 +13,7 @@
 #include "protocol/base/mem.h"
 
 /* bytes of one file */
-enum { PEM_MAX = 1 << 20 };
+constexpr int PEM_MAX = 1 << 20;
 
 struct pem_request {
     struct env_msg msg;

@@ -58,7 +58,7 @@ static void source_note_login(struct source *s)
 
 static void source_data_invalid(struct source *s, int code, const struct errmsg *em)
 {
-    enum { SSL_CONNECTION = 2026 };
+    constexpr int SSL_CONNECTION = 2026;
     source_send(s); /* a TLS alert tells the source why */
     if (code == E_TLS) {
         source_failed(s, SSL_CONNECTION, "%s", em->text);

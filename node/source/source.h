@@ -25,7 +25,7 @@ enum source_stage {
     STAGES
 };
 
-enum { SOURCE_ADDRESS_SIZE = 272 /* bytes of "host:port" */ };
+constexpr int SOURCE_ADDRESS_SIZE = 272; /* bytes of "host:port" */
 
 /* The commands that make the cluster follow one server. The arguments are its host and port. */
 #define SOURCE_SET_COMMAND \
@@ -91,7 +91,7 @@ void source_resume(struct source *source);
 /* While the source answers no statement, each new connection would stay there for good. So only
  * those that are needed for an ACK are opened. */
 void source_note_hung(struct source *source, bool is_hung);
-enum { OLD_DUMP_QUERY_MAX = 8192 };
+constexpr int OLD_DUMP_QUERY_MAX = 8192;
 /* Writes a SELECT that returns the connection ids of the dumps that earlier leaders have left on
  * the source, with spaces between them. False: the source is not being read. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);

@@ -31,7 +31,10 @@
     "it did not list the binlog files before %s, which may have transactions that the cluster is missing; grant the cluster's account there REPLICATION CLIENT for SHOW BINARY LOGS"
 /* clang-format on */
 
-enum { FOR_MYSQL = 1, FOR_MARIADB = 2, FOR_BOTH = 3, ANY_ERROR = 0xffff };
+constexpr int FOR_MYSQL = 1;
+constexpr int FOR_MARIADB = 2;
+constexpr int FOR_BOTH = 3;
+constexpr int ANY_ERROR = 0xffff;
 
 /* A fact about the source that an answer gives. Its value goes into struct source_peer. */
 enum source_fact {
@@ -95,7 +98,7 @@ static bool may_be_far_behind(const struct source *s)
  * of a header, which positions do not count. */
 static uint64_t binlog_size(const struct result *r, size_t row)
 {
-    enum { ENCRYPTED_HEAD = 512 };
+    constexpr int ENCRYPTED_HEAD = 512;
     const char *text = result_value(r, row, 1, nullptr),
                *encrypted = r->ncols > 2 ? result_value(r, row, 2, nullptr) : nullptr;
     uint64_t size = text ? strtoull(text, nullptr, 10) : 0;
@@ -125,7 +128,7 @@ static void choose_before_file(struct source *s, size_t found)
 {
     /* Go back file by file until the files have this many bytes together, or no older file is
      * left. */
-    enum { LOOK_BYTES = 16 << 20 };
+    constexpr int LOOK_BYTES = 16 << 20;
     uint64_t bytes = 0;
     size_t row = found;
     while (row > 0 && bytes < LOOK_BYTES) {
@@ -446,7 +449,7 @@ static void build_dump_lock(struct source *s, struct buf *sql)
 
 bool source_put_old_dump_query(const struct source *s, struct buf *sql)
 {
-    enum { TERMS = 32 };
+    constexpr int TERMS = 32;
     uint64_t own = cluster_term(s->cluster);
     buf_str(sql, "SELECT CONCAT_WS(' ', NULL");
     for (uint64_t term = own > TERMS ? own - TERMS : 1; term < own; term++) {
@@ -511,7 +514,7 @@ static const struct source_query source_queries[] = {
     {FOR_BOTH, "SELECT @@GLOBAL.read_only", nullptr, must_ask_read_only, READ_ONLY, ANY_ERROR},
 };
 
-enum { N_QUERIES = sizeof source_queries / sizeof source_queries[0] };
+constexpr int N_QUERIES = sizeof source_queries / sizeof source_queries[0];
 
 /* The server id of the cluster. All nodes use the same one, so that the source counts one
  * replica. */
@@ -527,7 +530,7 @@ static uint32_t cluster_server_id(struct source *s)
  * term of the cluster uses another server id. */
 static uint32_t dump_server_id(struct source *s)
 {
-    enum { LEADERSHIPS = 64 };
+    constexpr int LEADERSHIPS = 64;
     bool mariadb = s->peer.origin.flavour == FLAVOUR_MARIADB;
     return cluster_server_id(s) +
            (mariadb ? (uint32_t)(cluster_term(s->cluster) % LEADERSHIPS) : 0);

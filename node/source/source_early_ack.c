@@ -32,7 +32,9 @@
 /* DEAF_MS: for so long after the dump began, the source possibly does not read our ACKs.
  * EARLY_ACK_LIMIT_S: time limit of a statement. EARLY_ACK_INTERVAL_MS: shortest time between two
  * short dumps. */
-enum { DEAF_MS = 1500, EARLY_ACK_LIMIT_S = 2, EARLY_ACK_INTERVAL_MS = 40 };
+constexpr int DEAF_MS = 1500;
+constexpr int EARLY_ACK_LIMIT_S = 2;
+constexpr int EARLY_ACK_INTERVAL_MS = 40;
 
 static void early_ack_open_client(struct source *s);
 
@@ -164,7 +166,7 @@ bool source_is_new(const struct source *s)
 {
     /* The source may still count an ended connection as a semi-sync client: MariaDB for a second,
      * MySQL for up to DEAF_MS. SETTLED_S seconds are added to be safe. */
-    enum { SETTLED_S = 2 };
+    constexpr int SETTLED_S = 2;
     return s->early_ack.begun &&
            env_now(s->loop) < s->early_ack.begun + DEAF_MS * ENV_MS + SETTLED_S * ENV_S;
 }

@@ -38,7 +38,7 @@
     "it is not the server that is followed, but only another one of the source's addresses. To follow it, run: " SOURCE_SET_COMMAND
 /* clang-format on */
 
-enum { NAMED_MAX = 500 /* longest list of GTIDs in a message, in bytes */ };
+constexpr int NAMED_MAX = 500; /* longest list of GTIDs in a message, in bytes */
 
 static bool same_server(const struct entry_origin *a, const struct entry_origin *b)
 {

@@ -21,35 +21,33 @@
 
 #include "raft/cluster.h"
 
-enum {
-    SOURCE_HEARTBEAT_MS = 500, /* heartbeat interval that we ask of the source */
-    /* After this many seconds without data, the source gets one more second, because this process
-     * may have been suspended. Then the connection is closed. This does not apply while reading is
-     * paused. */
-    SOURCE_SILENCE_S = 5,
-    /* Time limits in seconds, after the login: for the answer to a query, and for each pause in a
-     * short dump (enum source_short_dump). */
-    SOURCE_ANSWER_S = 10,
-    /* Interval in seconds at which a server that lacks transactions is tried again: `holdfast
-     * compensate` may have brought them. */
-    SOURCE_LOOK_AGAIN_S = 5,
-    /* If our newest event is younger than this (seconds), we are not far behind. */
-    SOURCE_RECENT_S = 60,
-    SOURCE_RESULT_MAX = 64 << 20,              /* maximum bytes of the answer to a query */
-    SOURCE_EVENT_MAX = (1 << 30) + (64 << 20), /* maximum bytes of one event */
-    /* While so many entries are uncommitted, only full ones are proposed; other events wait for the
-     * next entry. More than one, so that an entry can travel to the peers while another is written
-     * to disk. */
-    SOURCE_ENTRIES_IN_FLIGHT = 3,
-    /* Bytes proposed and not yet applied. Above this, the source's socket is not read. */
-    SOURCE_IN_FLIGHT_MAX = 8 << 20,
-    /* With a larger lag in bytes, the cluster catches up before it sends ACKs. */
-    SOURCE_NEARLY_CAUGHT_UP = 16 << 20,
-    /* Delay before the next attempt to connect: the first one, and the longest. It doubles after
-     * each round through all addresses. */
-    SOURCE_BACKOFF_FIRST_MS = 100,
-    SOURCE_BACKOFF_MAX_MS = 10000
-};
+constexpr int SOURCE_HEARTBEAT_MS = 500; /* heartbeat interval that we ask of the source */
+/* After this many seconds without data, the source gets one more second, because this process
+ * may have been suspended. Then the connection is closed. This does not apply while reading is
+ * paused. */
+constexpr int SOURCE_SILENCE_S = 5;
+/* Time limits in seconds, after the login: for the answer to a query, and for each pause in a
+ * short dump (enum source_short_dump). */
+constexpr int SOURCE_ANSWER_S = 10;
+/* Interval in seconds at which a server that lacks transactions is tried again: `holdfast
+ * compensate` may have brought them. */
+constexpr int SOURCE_LOOK_AGAIN_S = 5;
+/* If our newest event is younger than this (seconds), we are not far behind. */
+constexpr int SOURCE_RECENT_S = 60;
+constexpr int SOURCE_RESULT_MAX = 64 << 20; /* maximum bytes of the answer to a query */
+constexpr int SOURCE_EVENT_MAX = (1 << 30) + (64 << 20); /* maximum bytes of one event */
+/* While so many entries are uncommitted, only full ones are proposed; other events wait for the
+ * next entry. More than one, so that an entry can travel to the peers while another is written
+ * to disk. */
+constexpr int SOURCE_ENTRIES_IN_FLIGHT = 3;
+/* Bytes proposed and not yet applied. Above this, the source's socket is not read. */
+constexpr int SOURCE_IN_FLIGHT_MAX = 8 << 20;
+/* With a larger lag in bytes, the cluster catches up before it sends ACKs. */
+constexpr int SOURCE_NEARLY_CAUGHT_UP = 16 << 20;
+/* Delay before the next attempt to connect: the first one, and the longest. It doubles after
+ * each round through all addresses. */
+constexpr int SOURCE_BACKOFF_FIRST_MS = 100;
+constexpr int SOURCE_BACKOFF_MAX_MS = 10000;
 
 /* The real dump is preceded by short dumps on separate connections. Each answers one question. */
 enum source_short_dump {

@@ -8,12 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    MAX_CANDIDATES = 64, /* source.refused has one bit for each */
-    UNREACHABLE = 2003,  /* MySQL's error number for a failed connect */
-    /* longest delay after a failed connect */
-    UNREACHABLE_MAX_MS = 1000
-};
+constexpr int MAX_CANDIDATES = 64; /* source.refused has one bit for each */
+constexpr int UNREACHABLE = 2003;  /* MySQL's error number for a failed connect */
+/* longest delay after a failed connect */
+constexpr int UNREACHABLE_MAX_MS = 1000;
 
 /* For each phase, the phases that may follow it, as bits. Besides these, the link can be switched
  * off, or begin again with SOURCE_PREPARING, in every phase. */

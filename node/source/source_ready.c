@@ -18,14 +18,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    /* A new leader needs three connections, because each dump uses up its own: two short dumps
-     * compare the histories, and the real one follows. */
-    READY_CONNECTIONS = 3,
-    TEND_INTERVAL_MS = 500, /* at each interval a connection is queried, and a missing one opened */
-    ANSWER_S = 3,           /* time limit of the short query */
-    BREAK_MS = 900          /* a longer time between two answers is a break in the contact */
-};
+/* A new leader needs three connections, because each dump uses up its own: two short dumps
+ * compare the histories, and the real one follows. */
+constexpr int READY_CONNECTIONS = 3;
+/* at each interval a connection is queried, and a missing one opened */
+constexpr int TEND_INTERVAL_MS = 500;
+constexpr int ANSWER_S = 3;   /* time limit of the short query */
+constexpr int BREAK_MS = 900; /* a longer time between two answers is a break in the contact */
 
 struct ready_connection {
     struct source_ready *pool;

@@ -359,7 +359,8 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
  * a FULLTEXT index, that can take seconds for each MiB. */
 static void allow_for_large_commit(struct source *s, uint64_t bytes)
 {
-    enum { SECONDS_PER_MIB = 10, LONGEST_S = 3600 };
+    constexpr int SECONDS_PER_MIB = 10;
+    constexpr int LONGEST_S = 3600;
     uint64_t seconds = (bytes >> 20) * SECONDS_PER_MIB;
     uint64_t until = s->read_at + (seconds < LONGEST_S ? seconds : LONGEST_S) * ENV_S;
     if (seconds && until > s->status.large_until) {

@@ -12,13 +12,12 @@
 
 #include "protocol/base/buf.h"
 
-enum {
-    /* maximum of sql_call.depth, so that a nested expression cannot use up the stack */
-    SQL_DEPTH_MAX = 64,
-    SQL_COLUMNS_MAX = 4096,    /* maximum number of columns in a result */
-    SQL_VALUES_MAX = 16 << 20, /* maximum size of all values that one statement computes, bytes */
-    SQL_PATTERN_MAX = 256      /* maximum length of a LIKE pattern, bytes */
-};
+/* maximum of sql_call.depth, so that a nested expression cannot use up the stack */
+constexpr int SQL_DEPTH_MAX = 64;
+constexpr int SQL_COLUMNS_MAX = 4096; /* maximum number of columns in a result */
+/* maximum size of all values that one statement computes, bytes */
+constexpr int SQL_VALUES_MAX = 16 << 20;
+constexpr int SQL_PATTERN_MAX = 256; /* maximum length of a LIKE pattern, bytes */
 
 struct sql_names;
 
@@ -117,7 +116,7 @@ int64_t sql_value_int(const struct sql_value *value);
 bool sql_expr(struct sql_call *call, struct sql_value *value);
 
 /* maximum number of arguments of a function */
-enum { SQL_ARGS_MAX = 8 };
+constexpr int SQL_ARGS_MAX = 8;
 
 /* The variables and functions that expressions may use. node/compat supplies them (SQL_NAMES). Both
  * functions return false, without an error, if the name is unknown. */

@@ -197,7 +197,7 @@ static const char *const operator_levels[][9] = {
     {"||"}, {"&&"}, {"=", "<>", "!=", "<=", ">=", "<", ">"}, {"|"}, {"&"}, {"+", "-"},
 };
 
-enum { OPERATOR_LEVELS = sizeof operator_levels / sizeof *operator_levels };
+constexpr int OPERATOR_LEVELS = sizeof operator_levels / sizeof *operator_levels;
 
 static const char *take_operator(struct sql_call *call, size_t level)
 {

@@ -14,7 +14,7 @@
 #include <stddef.h>
 
 /* maximum number of tokens of one statement */
-enum { SQL_TOKENS_MAX = 65536 };
+constexpr int SQL_TOKENS_MAX = 65536;
 
 enum sql_token_kind {
     TOKEN_END,    /* after the last token; its text is "" */

@@ -13,7 +13,7 @@
 #include <strings.h>
 
 /* maximum length of the part of a statement that a syntax error quotes, bytes */
-enum { NEAR_MAX = 80 };
+constexpr int NEAR_MAX = 80;
 
 bool sql_error(struct sql_call *call, uint16_t code, const char *state, const char *fmt, ...)
 {

@@ -186,7 +186,7 @@ size_t sql_split(const char *text, size_t n, size_t **ends)
  * are limited, so that a client cannot use up the node's memory (E_TOOBIG). */
 
 /* maximum length of a variable's name, bytes */
-enum { NAME_MAX_BYTES = 64 };
+constexpr int NAME_MAX_BYTES = 64;
 
 struct sql_var {
     char *name;

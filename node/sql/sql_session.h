@@ -21,7 +21,7 @@ struct sql_row;
 struct sql_statement;
 struct store_sub;
 
-enum { SQL_VARS_MAX = 64 }; /* maximum number of user variables of one session */
+constexpr int SQL_VARS_MAX = 64; /* maximum number of user variables of one session */
 
 /* The user variables of one session (SET @x = ...). Names have no @, and their case is ignored.
  * sql_vars_get returns NULL for a variable that is not set. */
@@ -41,7 +41,7 @@ const char *sql_vars_name(const struct sql_vars *vars, size_t i);
 /* The system user of the service holdfast-watch. The local socket admits it with ROLE_MONITOR and
  * ROLE_WATCH, which adds one form of SHOW BINLOG EVENTS. No account has that role. */
 #define WATCH_USER "holdfast-watch"
-enum { ROLE_WATCH = 1 << 30 };
+constexpr int ROLE_WATCH = 1 << 30;
 
 /* The position of the database server from which a session reads a snapshot: see
  * node/serve/relay.h. */

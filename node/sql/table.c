@@ -19,10 +19,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    TABLE_FIRST = 16,  /* number of cells that are allocated at first */
-    COLUMNS_MAX = 4096 /* maximum number of columns of a table that another node sends */
-};
+constexpr int TABLE_FIRST = 16;   /* number of cells that are allocated at first */
+constexpr int COLUMNS_MAX = 4096; /* maximum number of columns of a table that another node sends */
 
 /* marks a cell with the SQL value NULL */
 #define CELL_NULL SIZE_MAX

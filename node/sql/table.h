@@ -68,13 +68,14 @@ struct reply {
 /* Does the reply say that the account is missing a privilege? */
 static inline bool reply_is_denial(const struct reply *reply)
 {
-    enum { KILL_DENIED = 1095, PRIVILEGE_MISSING = 1227 };
+    constexpr int KILL_DENIED = 1095;
+    constexpr int PRIVILEGE_MISSING = 1227;
     return reply->kind == REPLY_ERROR &&
            (reply->code == KILL_DENIED || reply->code == PRIVILEGE_MISSING);
 }
 
 /* maximum number of notes in one reply; further ones are dropped */
-enum { REPLY_NOTES_MAX = 64 };
+constexpr int REPLY_NOTES_MAX = 64;
 
 struct table *table_new(void);
 /* Makes a table with the columns that protocol/admin/columns.h declares. */

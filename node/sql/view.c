@@ -70,12 +70,10 @@ bool view_may_ask_password(const struct view *view)
 /* Addresses are compared as bytes if both texts are addresses, so ::1 equals 0:0:0:0:0:0:0:1. An
  * IPv4 client on an IPv6 socket has an address like ::ffff:10.0.0.1, which is treated as IPv4. */
 
-enum {
-    ADDRESS_TEXT = 64,          /* size of a buffer for an address */
-    SPECIFICITY_ADDRESS = 1000, /* host_specificity of a single address */
-    /* host_specificity of a network is this plus its number of prefix bits */
-    SPECIFICITY_NETWORK = 500
-};
+constexpr int ADDRESS_TEXT = 64;          /* size of a buffer for an address */
+constexpr int SPECIFICITY_ADDRESS = 1000; /* host_specificity of a single address */
+/* host_specificity of a network is this plus its number of prefix bits */
+constexpr int SPECIFICITY_NETWORK = 500;
 
 struct address {
     size_t n; /* number of bytes: 4 or 16 */

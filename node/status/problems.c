@@ -15,10 +15,9 @@
 #include "protocol/base/mem.h"
 #include "raft/state/servers.h"
 
-enum {
-    LOOK_S = 5,    /* seconds between two looks while nobody asks */
-    PASSING_S = 10 /* seconds within which an election or a switchover has to restore the verdict */
-};
+constexpr int LOOK_S = 5; /* seconds between two looks while nobody asks */
+/* seconds within which an election or a switchover has to restore the verdict */
+constexpr int PASSING_S = 10;
 
 struct problems {
     struct control *control;

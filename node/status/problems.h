@@ -34,7 +34,7 @@ void problems_find(struct control *control, struct problem_list *list);
 struct writes_verdict problems_judge_writes(const struct control *control);
 
 /* A proxy whose configuration is incomplete: see proxies.c. */
-enum { OUTDATED_PROXIES_MAX = 32 };
+constexpr int OUTDATED_PROXIES_MAX = 32;
 struct outdated_proxy {
     char address[64], missing[MEMBER_ADDRESS_SIZE + 40];
     uint64_t seen_at; /* ns; 0: the slot is free */

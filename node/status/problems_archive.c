@@ -8,11 +8,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    TAKEOVER_S = 10,       /* seconds in which another member replaces one that has failed */
-    STALLED_S = 600,       /* seconds beyond the interval without progress that are critical */
-    STALLED_INTERVALS = 60 /* the same in intervals, if that is shorter */
-};
+constexpr int TAKEOVER_S = 10; /* seconds in which another member replaces one that has failed */
+constexpr int STALLED_S = 600; /* seconds beyond the interval without progress that are critical */
+constexpr int STALLED_INTERVALS = 60; /* the same in intervals, if that is shorter */
 
 static const char SUBJECT[] = "archive";
 

@@ -42,18 +42,18 @@
     "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm"
 /* clang-format on */
 
-enum {
-    /* A semi-sync timeout below this many seconds may be over before an election or a restart. A
-     * longer one was somebody's choice. */
-    SHORT_TIMEOUT_S = 10,
-    DISK_SLOW_MS = 50,
-    STALLED_S = 3,
-    SLOW_CHANGE_S = 10, /* an ordinary failover has ended by then */
-    /* seconds after which a source change is overdue, even if somebody works on it */
-    CHANGE_S = 30,
-    TIDYING_S = 900, /* the same once clients can write; there may be many events to enable */
-    HOOK_S = 60 /* seconds after the start of a source change until its hook must have succeeded */
-};
+/* A semi-sync timeout below this many seconds may be over before an election or a restart. A
+ * longer one was somebody's choice. */
+constexpr int SHORT_TIMEOUT_S = 10;
+constexpr int DISK_SLOW_MS = 50;
+constexpr int STALLED_S = 3;
+constexpr int SLOW_CHANGE_S = 10; /* an ordinary failover has ended by then */
+/* seconds after which a source change is overdue, even if somebody works on it */
+constexpr int CHANGE_S = 30;
+/* the same once clients can write; there may be many events to enable */
+constexpr int TIDYING_S = 900;
+/* seconds after the start of a source change until its hook must have succeeded */
+constexpr int HOOK_S = 60;
 
 /* ---- the members ---- */
 
@@ -182,7 +182,7 @@ static void find_damaged_logs(const struct control *control,
  * refuses logins but keeps the link. */
 static bool source_may_be_down(const struct control *control)
 {
-    enum { SILENT_MS = 1500 }; /* three heartbeats */
+    constexpr int SILENT_MS = 1500; /* three heartbeats */
     struct source_status link;
     struct monitor_report report;
     source_get_status(control->source, &link);
@@ -387,7 +387,7 @@ static void find_missing_barrier(const struct control *control, const char *addr
 static void find_missing_proof(const struct control *control, const char *address,
                                struct problem_list *list)
 {
-    enum { OVERDUE_S = 30 };
+    constexpr int OVERDUE_S = 30;
     struct proof_report proof = monitor_get_proof(control->monitor);
     if (!proof.is_enabled || proof.returns_early || proof.unproved_s < OVERDUE_S) {
         return;
@@ -575,7 +575,7 @@ static struct problem *add_failed_check(const struct control *control,
  * of status says, but needs no operator unless it lasts. */
 static bool is_ordinary_lag(const struct control *control, const struct failed_check *failed)
 {
-    enum { ORDINARY_LAG_S = 600 };
+    constexpr int ORDINARY_LAG_S = 600;
     const struct sighting *seen = roster_sighting(control, failed->server.server_id);
     return failed->row->id == CHECK_lag && (!seen->has_lag || seen->lag < ORDINARY_LAG_S);
 }

@@ -16,7 +16,7 @@
 static void find_source_staying_relaxed(const struct control *control, const char *address,
                                         const char *note, struct problem_list *list)
 {
-    enum { OVERDUE_S = 10 };
+    constexpr int OVERDUE_S = 10;
     struct durability_report report = durability_get_report(control);
     struct source_status link;
     source_get_status(control->source, &link);

@@ -25,7 +25,8 @@
     "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node"
 /* clang-format on */
 
-enum { DAY_S = 86400, CERTIFICATE_WARN_DAYS = 14 };
+constexpr int DAY_S = 86400;
+constexpr int CERTIFICATE_WARN_DAYS = 14;
 
 static void find_damaged_files(const struct control *control, const char *node,
                                struct problem_list *list)
@@ -210,7 +211,7 @@ static void find_refused_replicas(const struct control *control, const char *nod
 static void find_starved_replicas(const struct control *control, const char *node,
                                   struct problem_list *list)
 {
-    enum { SEEN_S = 2 }; /* a dump that waits tries again several times a second */
+    constexpr int SEEN_S = 2; /* a dump that waits tries again several times a second */
     uint64_t seen = control->counters.starved_at;
     if (seen && seen + SEEN_S * ENV_S > env_now(control->loop) &&
         filelist_first_local(cluster_state(control->cluster)->files) > 0) {

@@ -11,14 +11,15 @@
     "An operator may have stopped it intentionally, to save data from a mistake such as a DROP. Check that first: once it runs again, it applies the mistake too"
 /* clang-format on */
 
-enum { NAMED_MAX = 10 /* replicas that one problem names */, NAMES_SIZE = 8192 };
+constexpr int NAMED_MAX = 10; /* replicas that one problem names */
+constexpr int NAMES_SIZE = 8192;
 
 /* Without a failover account the nodes cannot log in to a replica. They only see that it is gone.
  */
 static void find_absent_replica(const struct control *control, const struct record_server *s,
                                 struct problem_list *list)
 {
-    enum { ABSENT_S = 10 };
+    constexpr int ABSENT_S = 10;
     const struct state *state = cluster_state(control->cluster);
     uint64_t seconds = roster_absent_for(control, s->server_id) / ENV_S;
     if (seconds >= ABSENT_S && state_mode(state) != MODE_COPY && !servers_account(state)) {

@@ -10,7 +10,7 @@
 #define MSG_MAKE_ROOM "Free some space on that volume, or enlarge it"
 
 /* A single slow sync is no reason for a warning. */
-enum { LASTING_MS = 10000 };
+constexpr int LASTING_MS = 10000;
 
 static void find_volume_problem(const struct control *control, const struct record_server *s,
                                 struct problem_list *list)

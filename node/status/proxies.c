@@ -19,7 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SILENT_S = 20 };
+constexpr int SILENT_S = 20;
 
 /* HAProxy resolves a name only when it starts. So the file lists each name with the IP addresses
  * that it had then, as in "db2:3306,db2:3306@10.0.0.12". */

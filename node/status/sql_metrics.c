@@ -118,7 +118,7 @@ static void put_label_value(struct buf *b, const char *text)
 /* Problems with the same labels, such as two loss windows, share a sample that counts them. */
 static void put_problem(struct metric_rows *r)
 {
-    enum { LABELS_MAX = 1 << 20 };
+    constexpr int LABELS_MAX = 1 << 20;
     LOCAL_BUF(labels, LABELS_MAX); /* those of each problem, each ended by a NUL */
     for (const struct problem *p = r->problems->first; p; p = p->next) {
         buf_printf(&labels, "{kind=\"%s\",severity=\"%s\",subject=\"",
@@ -279,7 +279,8 @@ static void put_replica_verified_timestamp_seconds(struct metric_rows *r)
 /* The limits of the buckets are 128 ns times powers of two: from 66 microseconds to 17 seconds. */
 static void put_histogram(struct metric_rows *r, const struct latency *l, const char *label)
 {
-    enum { SHORTEST = 9, LONGEST = 27 };
+    constexpr int SHORTEST = 9;
+    constexpr int LONGEST = 27;
     const char *comma = label[0] ? "," : "";
     for (unsigned power = SHORTEST; power <= LONGEST; power++) {
         begin_sample(r, "histogram", "_bucket{%s%sle=\"%g\"}", label, comma,

@@ -21,9 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    VALUE_MAX = 64 << 20 /* maximum length of a value, bytes */
-};
+constexpr int VALUE_MAX = 64 << 20; /* maximum length of a value, bytes */
 
 #define NAME(name) STATUS_NAMES[STATUS_##name]
 

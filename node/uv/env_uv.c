@@ -27,7 +27,7 @@
 #include <unistd.h>
 
 /* longest log line; a writable pipe takes this much without blocking */
-enum { LOG_LINE_BYTES = 4096 };
+constexpr int LOG_LINE_BYTES = 4096;
 
 static uint64_t clock_now(struct env *)
 {

@@ -20,8 +20,10 @@
 #include <sys/un.h>
 
 /* CONNECT_MS: time limit for each address */
-enum { CONNECT_MS = 10000, PATIENCE_MS = 100, ADDR_TEXT_BYTES = 300 };
-enum { KNOWN_HOSTS_MAX = 1024 }; /* more than all members and database servers */
+constexpr int CONNECT_MS = 10000;
+constexpr int PATIENCE_MS = 100;
+constexpr int ADDR_TEXT_BYTES = 300;
+constexpr int KNOWN_HOSTS_MAX = 1024; /* more than all members and database servers */
 
 struct known_host {
     struct env_addr name;

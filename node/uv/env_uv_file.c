@@ -24,7 +24,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { FILE_MODE = 0600, DIR_MODE = 0700 };
+constexpr int FILE_MODE = 0600;
+constexpr int DIR_MODE = 0700;
 
 struct env_file {
     struct env_stream_head head;

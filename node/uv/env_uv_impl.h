@@ -17,7 +17,8 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-enum { LOOP_READ_BYTES = 64 * 1024, LOOP_NAME_BYTES = 32 };
+constexpr int LOOP_READ_BYTES = 64 * 1024;
+constexpr int LOOP_NAME_BYTES = 32;
 
 /* A task for the next turn of the loop, embedded in its owner. It costs no system call. Call
  * loop_later_cancel before the owner is freed. */

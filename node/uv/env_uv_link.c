@@ -21,7 +21,8 @@
 #include <sys/socket.h>
 
 /* CHUNKS_AT_ONCE: pieces in one write request */
-enum { LINGER_MS = 1000, CHUNKS_AT_ONCE = 32 };
+constexpr int LINGER_MS = 1000;
+constexpr int CHUNKS_AT_ONCE = 32;
 
 struct chunk {
     STAILQ_ENTRY(chunk) link;

@@ -31,7 +31,11 @@
 /* LISTEN_MAX: sockets of one listener. BACKLOG: connections that the kernel keeps for us.
  * ACCEPTS_AT_ONCE: connections accepted in one turn of the loop. PAUSE_MS: length of the pause when
  * no descriptors are left. PATH_MODE: mode of a local socket's file. */
-enum { LISTEN_MAX = 8, BACKLOG = 512, ACCEPTS_AT_ONCE = 64, PAUSE_MS = 100, PATH_MODE = 0660 };
+constexpr int LISTEN_MAX = 8;
+constexpr int BACKLOG = 512;
+constexpr int ACCEPTS_AT_ONCE = 64;
+constexpr int PAUSE_MS = 100;
+constexpr int PATH_MODE = 0660;
 
 struct listen_point {
     uv_poll_t poll;

@@ -19,12 +19,10 @@
 /* There are two ways to notice that a peer has disappeared. While no bytes are under way, it does
  * not answer keep-alive probes. Otherwise it does not confirm the bytes within UNCONFIRMED_MS. (A
  * peer that is alive but does not read is not affected: it still answers the kernel's probes.) */
-enum {
-    KEEPALIVE_IDLE_S = 30,
-    KEEPALIVE_INTERVAL_S = 10,
-    KEEPALIVE_PROBES = 3,
-    UNCONFIRMED_MS = 60000
-};
+constexpr int KEEPALIVE_IDLE_S = 30;
+constexpr int KEEPALIVE_INTERVAL_S = 10;
+constexpr int KEEPALIVE_PROBES = 3;
+constexpr int UNCONFIRMED_MS = 60000;
 
 void socket_tune(int fd)
 {

@@ -33,13 +33,12 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum {
-    /* most calls of run_inbox in one turn, before the sockets are served again */
-    ROUNDS = 16,
-    TURN_NS = 50000,      /* nanoseconds after which a turn does not call run_inbox again */
-    BACKGROUND_NICE = 10, /* added to the nice value of a background thread (env_background) */
-    NICE_MAX = 19
-};
+/* most calls of run_inbox in one turn, before the sockets are served again */
+constexpr int ROUNDS = 16;
+constexpr int TURN_NS = 50000; /* nanoseconds after which a turn does not call run_inbox again */
+/* added to the nice value of a background thread (env_background) */
+constexpr int BACKGROUND_NICE = 10;
+constexpr int NICE_MAX = 19;
 
 static thread_local struct loop *current; /* the loop that this thread runs */
 
@@ -51,7 +50,7 @@ static thread_local struct loop *current; /* the loop that this thread runs */
  * the log names it, at most once a second. A step can also be long because the machine had no
  * processor free for it. */
 
-enum { LONG_MS = 20 };
+constexpr int LONG_MS = 20;
 
 uint64_t loop_step(struct loop *l)
 {
@@ -420,7 +419,8 @@ void loop_background(struct env *child)
  * value from them, so a thread whose scheduling the operator has changed is left alone. */
 static void shorten_time_slice(struct env_msg *msg)
 {
-    enum { SLICE_NS = 300000, RESET_ON_FORK = 1 };
+    constexpr int SLICE_NS = 300000;
+    constexpr int RESET_ON_FORK = 1;
     struct { /* struct sched_attr, which glibc declares only since 2.41 */
         uint32_t size, policy;
         uint64_t flags;

@@ -30,10 +30,8 @@ enum uploader_state {
 extern const char *const UPLOADER_STATE_NAMES[UPLOADER_STATE_COUNT];
 
 /* Each rotation of the key adds a link to one text: see tools/backup/archive/keyring.h. */
-enum {
-    ARCHIVE_LINK_LENGTH = 80,
-    ARCHIVE_LINKS_SIZE = ARCHIVE_ROTATIONS_MAX * ARCHIVE_LINK_LENGTH + 1
-};
+constexpr int ARCHIVE_LINK_LENGTH = 80;
+constexpr int ARCHIVE_LINKS_SIZE = ARCHIVE_ROTATIONS_MAX * ARCHIVE_LINK_LENGTH + 1;
 /* Gives that text to `holdfast archive pull`. Other users could read its command line. */
 #define ARCHIVE_LINKS_VARIABLE "HOLDFAST_KEY_LINKS"
 

@@ -8,11 +8,9 @@
 
 /* An id is the start time in UTC, and the server_id in hexadecimal: 20261229T140310Z-00000002. So a
  * bucket policy can confine a host to its own backups. Version 0.3 wrote random digits instead. */
-enum {
-    BACKUP_ID_SIZE = sizeof "20261229T140310Z-00000002",
-    BACKUP_ID_SERVER_AT = BACKUP_ID_SIZE - 9
-};
-enum { BACKUP_HASH_SIZE = 65 }; /* SHA-256 in hexadecimal, and a NUL */
+constexpr int BACKUP_ID_SIZE = sizeof "20261229T140310Z-00000002";
+constexpr int BACKUP_ID_SERVER_AT = BACKUP_ID_SIZE - 9;
+constexpr int BACKUP_HASH_SIZE = 65; /* SHA-256 in hexadecimal, and a NUL */
 
 static inline void backup_id_set_server(char id[BACKUP_ID_SIZE], uint32_t server_id)
 {

@@ -20,7 +20,7 @@ static const char *const OPTIONAL_NAMES[] = {
 #undef A
 };
 
-enum { STATEMENTS_MAX = 3 }; /* for each answer */
+constexpr int STATEMENTS_MAX = 3; /* for each answer */
 
 static const struct {
     enum answer_kind answer;

@@ -248,11 +248,9 @@ enum error_name {
 
 /* clang-format on */
 
-enum {
-    /* The statement needs the source to be stopped. These are the numbers of MariaDB and MySQL. */
-    ER_REPLICA_RUNS_MARIADB = 1198,
-    ER_REPLICA_RUNS_MYSQL = 3021
-};
+/* The statement needs the source to be stopped. These are the numbers of MariaDB and MySQL. */
+constexpr int ER_REPLICA_RUNS_MARIADB = 1198;
+constexpr int ER_REPLICA_RUNS_MYSQL = 3021;
 
 const char *error_name_text(enum error_name name);
 /* Returns the number with which a node sends this error. It must be one of NODE_ERRORS. */

@@ -53,7 +53,7 @@ static void feed_ignore_unknown_volumes(struct guard_report *g)
 
 bool feed_read(const struct packet *p, struct feed_message *m)
 {
-    enum { ERROR_PACKET = 0xff };
+    constexpr int ERROR_PACKET = 0xff;
     struct cur c = cur_of(p->data, p->len);
     *m = (struct feed_message){.kind = cur_u8(&c)};
     if (m->kind < sizeof LAYOUTS / sizeof *LAYOUTS) {

@@ -14,11 +14,10 @@
 
 #include <limits.h>
 
-enum {
-    FEED_ORDER_MS = 500,    /* between two orders, if nothing changes */
-    FEED_SILENCE_MS = 3000, /* after this time without a message, each side ends the connection */
-    FEED_PACKET_MAX = 1024  /* bytes */
-};
+constexpr int FEED_ORDER_MS = 500; /* between two orders, if nothing changes */
+/* after this time without a message, each side ends the connection */
+constexpr int FEED_SILENCE_MS = 3000;
+constexpr int FEED_PACKET_MAX = 1024; /* bytes */
 
 /* The cluster holds the server's present binlog up to here. */
 struct feed_position {

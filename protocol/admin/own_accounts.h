@@ -15,7 +15,9 @@
 #define REPAIR_COMMAND "holdfast source repair --db-user USER"
 #define OWN_ACCOUNT_REMEDY "holdfast rotate accounts --db-user USER"
 
-enum { OWN_CLUSTER_DIGITS = 8, OWN_TAG_LENGTH = 5, OWN_USER_SIZE = 33 };
+constexpr int OWN_CLUSTER_DIGITS = 8;
+constexpr int OWN_TAG_LENGTH = 5;
+constexpr int OWN_USER_SIZE = 33;
 
 enum own_account { OWN_REPLICATION, OWN_FAILOVER, OWN_ACCOUNTS };
 

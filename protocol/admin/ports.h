@@ -5,7 +5,9 @@
 
 #include "protocol/admin/limits.h"
 
-enum { PORT_CLIENTS = 3307, PORT_MEMBERS = 4307, PORT_HTTP = 8307 };
+constexpr int PORT_CLIENTS = 3307;
+constexpr int PORT_MEMBERS = 4307;
+constexpr int PORT_HTTP = 8307;
 /* With the setting https, a node answers at its port for clients plus this. */
-enum { PORT_HTTPS_OFFSET = 6000 };
+constexpr int PORT_HTTPS_OFFSET = 6000;
 #endif

@@ -141,7 +141,7 @@ struct problem_kind_row {
 };
 
 #define PROBLEM_ONE(...) +1
-enum { PROBLEM_KINDS_COUNT = 0 PROBLEM_KINDS(PROBLEM_ONE) };
+constexpr int PROBLEM_KINDS_COUNT = 0 PROBLEM_KINDS(PROBLEM_ONE);
 #undef PROBLEM_ONE
 
 extern const struct problem_kind_row PROBLEM_KIND_ROWS[PROBLEM_KINDS_COUNT];

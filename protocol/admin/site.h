@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-enum { SITE_SIZE = 64 };
+constexpr int SITE_SIZE = 64;
 
 /* Only lower case: "East" and "east" would count as two sites, and one fire would take both. */
 static inline int site_check(const char *site, struct errmsg *em)

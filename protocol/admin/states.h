@@ -55,7 +55,7 @@ enum source_phase {
     SOURCE_STREAMING,
     SOURCE_REFUSED, /* the source must not be followed; normally an operator has to act */
 };
-enum { SOURCE_PHASES = SOURCE_REFUSED + 1 };
+constexpr int SOURCE_PHASES = SOURCE_REFUSED + 1;
 
 /* The leader's decision about an automatic failover: Holdfast_failover. */
 enum failover_state {

@@ -19,17 +19,16 @@
 
 #include <inttypes.h>
 
-enum {
-    TOKEN_BYTES = 16,
-    TOKEN_TEXT_SIZE = 2 * TOKEN_BYTES + 1,
-    TOKEN_ADDRESS_SIZE = 300,
-    TOKEN_ID_SIZE = 13,     /* 12 hexadecimal digits and the NUL */
-    TOKEN_CLAIM_BYTES = 16, /* see struct token_request */
-    SERVER_LOCK_SIZE = 33,  /* 32 hexadecimal digits and the NUL */
-    TOKEN_LIFETIME_MAX_S = 365 * 86400,
-    TOKEN_SECRET_MAX = 1024,  /* bytes of the longest members' secret that an answer can carry */
-    TOKEN_MESSAGE_MAX = 16384 /* bytes of a request or an answer */
-};
+constexpr int TOKEN_BYTES = 16;
+constexpr int TOKEN_TEXT_SIZE = 2 * TOKEN_BYTES + 1;
+constexpr int TOKEN_ADDRESS_SIZE = 300;
+constexpr int TOKEN_ID_SIZE = 13;     /* 12 hexadecimal digits and the NUL */
+constexpr int TOKEN_CLAIM_BYTES = 16; /* see struct token_request */
+constexpr int SERVER_LOCK_SIZE = 33;  /* 32 hexadecimal digits and the NUL */
+constexpr int TOKEN_LIFETIME_MAX_S = 365 * 86400;
+/* bytes of the longest members' secret that an answer can carry */
+constexpr int TOKEN_SECRET_MAX = 1024;
+constexpr int TOKEN_MESSAGE_MAX = 16384; /* bytes of a request or an answer */
 
 enum token_kind : uint8_t { TOKEN_FOR_NODE, TOKEN_FOR_GATE, TOKEN_FOR_BACKUP, TOKEN_KINDS };
 extern const char *const TOKEN_KIND_NAMES[TOKEN_KINDS];

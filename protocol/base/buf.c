@@ -10,10 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    BUF_FIRST = 256,     /* capacity after a small first append, in bytes */
-    BUF_LARGE = 32 << 10 /* buf_trim keeps up to this capacity */
-};
+constexpr int BUF_FIRST = 256;      /* capacity after a small first append, in bytes */
+constexpr int BUF_LARGE = 32 << 10; /* buf_trim keeps up to this capacity */
 
 void buf_init(struct buf *b, size_t max)
 {

@@ -26,7 +26,7 @@ struct span {
     const uint8_t *data;
     size_t len;
 };
-enum { SPANS_MAX = 128 }; /* the largest number of spans in one write to a stream */
+constexpr int SPANS_MAX = 128; /* the largest number of spans in one write to a stream */
 
 void buf_init(struct buf *b, size_t max);
 void buf_free(struct buf *b); /* afterwards the buffer is as after buf_init */

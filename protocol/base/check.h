@@ -10,7 +10,8 @@
  * function gets the message, which has been printed already, and must not return. */
 extern void (*check_handler)(const char *message);
 
-enum { EXIT_INTERNAL_ERROR = 70 }; /* the exit status of a command in which a CHECK has failed */
+/* the exit status of a command in which a CHECK has failed */
+constexpr int EXIT_INTERNAL_ERROR = 70;
 
 #define CHECK(cond) ((cond) ? (void)0 : check_failed(#cond, __FILE__, __LINE__))
 

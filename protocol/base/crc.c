@@ -5,7 +5,8 @@
 
 #include <isa-l/crc.h>
 
-enum { PART = 1 << 30 }; /* max bytes of one call of crc32_iscsi, which takes the length as int */
+/* max bytes of one call of crc32_iscsi, which takes the length as int */
+constexpr int PART = 1 << 30;
 
 uint32_t crc32_of(uint32_t seed, const void *data, size_t n)
 {

@@ -8,7 +8,8 @@
 #include <string.h>
 
 /* A log line is cut after LINE_MAX_BYTES. */
-enum { LINE_MAX_BYTES = 2048, PATH_MAX_BYTES = 4096 };
+constexpr int LINE_MAX_BYTES = 2048;
+constexpr int PATH_MAX_BYTES = 4096;
 
 static int parse_port(const char *text, uint16_t *port)
 {

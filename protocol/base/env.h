@@ -99,23 +99,21 @@ struct env_stream_handler {
 
 /* ---- files (blocking) ---- */
 
-enum {
-    ENV_READ = 1,
-    ENV_WRITE = 2,
-    ENV_CREATE = 4,
-    ENV_EXCL = 8, /* with ENV_CREATE: E_EXISTS if the file exists */
-    ENV_TRUNC = 16,
-    /* Each pwrite is on stable storage when it returns (O_DIRECT|O_DSYNC if the file system
-     * supports it, else fdatasync). For each pread and pwrite, the address of the data, the offset
-     * and the length must be multiples of ENV_BLOCK. With O_DIRECT, reads bypass the page cache. */
-    ENV_DURABLE = 32,
-    /* If the address of the data, the offset and the length of a pwrite are multiples of ENV_BLOCK,
-     * it bypasses the page cache (if the file system supports that). So the data is not copied, and
-     * a later sync of any file has less to write. The data is durable only after a sync. */
-    ENV_DIRECT = 64
-};
+constexpr int ENV_READ = 1;
+constexpr int ENV_WRITE = 2;
+constexpr int ENV_CREATE = 4;
+constexpr int ENV_EXCL = 8; /* with ENV_CREATE: E_EXISTS if the file exists */
+constexpr int ENV_TRUNC = 16;
+/* Each pwrite is on stable storage when it returns (O_DIRECT|O_DSYNC if the file system
+ * supports it, else fdatasync). For each pread and pwrite, the address of the data, the offset
+ * and the length must be multiples of ENV_BLOCK. With O_DIRECT, reads bypass the page cache. */
+constexpr int ENV_DURABLE = 32;
+/* If the address of the data, the offset and the length of a pwrite are multiples of ENV_BLOCK,
+ * it bypasses the page cache (if the file system supports that). So the data is not copied, and
+ * a later sync of any file has less to write. The data is durable only after a sync. */
+constexpr int ENV_DIRECT = 64;
 
-enum { ENV_BLOCK = 4096 /* bytes */ };
+constexpr int ENV_BLOCK = 4096; /* bytes */
 
 /* ---- the table ---- */
 

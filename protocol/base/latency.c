@@ -8,7 +8,9 @@
 #include <stddef.h>
 
 /* Durations are counted in units of 2^UNIT_BITS ns. Each power of two has STEPS buckets. */
-enum { UNIT_BITS = 7, STEP_BITS = 3, STEPS = 1 << STEP_BITS };
+constexpr int UNIT_BITS = 7;
+constexpr int STEP_BITS = 3;
+constexpr int STEPS = 1 << STEP_BITS;
 
 static size_t bucket_of(uint64_t ns)
 {

@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-enum { LATENCY_BUCKETS = 264 };
+constexpr int LATENCY_BUCKETS = 264;
 
 struct latency {
     uint64_t count, sum; /* `sum` is in nanoseconds */

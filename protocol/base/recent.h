@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-enum { RECENT_MAX = 5 };
+constexpr int RECENT_MAX = 5;
 
 struct recent {
     uint64_t values[RECENT_MAX];

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DIGITS_MAX = 18 }; /* any such number fits in 63 bits */
+constexpr int DIGITS_MAX = 18; /* any such number fits in 63 bits */
 
 /* `factors` has one element for each of the `letters`. */
 static bool units_parse(const char *text, const char *letters, const uint64_t *factors,

@@ -11,10 +11,8 @@
 
 #include <string.h>
 
-enum {
-    PRECISION = 100, /* a mark covers 1/PRECISION of the lag */
-    GAP_S = 10       /* after so long without a note, the age of what is new is unknown */
-};
+constexpr int PRECISION = 100; /* a mark covers 1/PRECISION of the lag */
+constexpr int GAP_S = 10;      /* after so long without a note, the age of what is new is unknown */
 
 struct lag_mark {
     struct gtid_set *held;

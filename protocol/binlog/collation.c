@@ -10,7 +10,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NOPAD_FIRST = 1024, UCA1400_FIRST = 2048, UCA1400_CHARSETS = 5 };
+constexpr int NOPAD_FIRST = 1024;
+constexpr int UCA1400_FIRST = 2048;
+constexpr int UCA1400_CHARSETS = 5;
 
 /* Names of the collations, in the order of their numbers from 1 on. "-": the number is unused. */
 static const char single[] =

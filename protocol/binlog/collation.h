@@ -4,7 +4,7 @@
 
 #include "protocol/binlog/gtid.h"
 
-enum { COLLATION_NAME_SIZE = 64 /* bytes, with the NUL */ };
+constexpr int COLLATION_NAME_SIZE = 64; /* bytes, with the NUL */
 
 /* Finds the name of a collation of MySQL or MariaDB by its number, which is what events contain.
  * Returns false if the number is unknown. */

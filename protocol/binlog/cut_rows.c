@@ -10,7 +10,8 @@
 
 #include <string.h>
 
-enum { GUESSED_KEY_BYTES = 255, TABLES_MAX = 4096 };
+constexpr int GUESSED_KEY_BYTES = 255;
+constexpr int TABLES_MAX = 4096;
 
 struct cut_table {
     uint64_t id;
@@ -92,7 +93,7 @@ static void cut_rows_put_row(const struct table_map *map, struct cell *image,
 /* Returns the offset after the first row of this table in the list. 0: it has none. */
 static size_t cut_rows_find_rows(const struct buf *list, struct span body)
 {
-    enum { ID_BYTES = 6 }; /* the server may give the same table another id */
+    constexpr int ID_BYTES = 6; /* the server may give the same table another id */
     struct cur c = cur_of(list->data, list->len);
     for (struct span found = {}, row; cut_rows_next(&c, &found, &row); found.len = 0) {
         if (found.len == body.len &&

@@ -13,7 +13,8 @@
 #include "protocol/binlog/rows.h"
 
 /* The cluster stores the list in parts. */
-enum { CUT_PART_BYTES = 4000, CUT_PARTS = 64 };
+constexpr int CUT_PART_BYTES = 4000;
+constexpr int CUT_PARTS = 64;
 static_assert(CUT_ROWS_BYTES == (CUT_PARTS - 1) * CUT_PART_BYTES, "the parts must hold the list");
 
 /* Begins zeroed. */

@@ -9,13 +9,11 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
-enum {
-    METHOD_BITS = 0xf0,
-    METHOD_ZLIB = 0x80,
-    WITHOUT_WRAPPER = 0x08, /* zlib's header and checksum are left out */
-    LENGTH_SIZE_BITS = 0x07,
-    RATIO_MAX = 1032 /* zlib cannot compress better */
-};
+constexpr int METHOD_BITS = 0xf0;
+constexpr int METHOD_ZLIB = 0x80;
+constexpr int WITHOUT_WRAPPER = 0x08; /* zlib's header and checksum are left out */
+constexpr int LENGTH_SIZE_BITS = 0x07;
+constexpr int RATIO_MAX = 1032; /* zlib cannot compress better */
 
 int deflated_unpack(struct cur packed, struct buf *out, struct errmsg *em)
 {

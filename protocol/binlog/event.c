@@ -15,21 +15,19 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    /* offsets in an event */
-    TYPE_OFFSET = 4,
-    SERVER_ID_OFFSET = 5,
-    SIZE_OFFSET = 9,
-    LOG_POS_OFFSET = 13,
-    FLAGS_OFFSET = 17,
-    /* offset of `created` in a format description event (FDE) */
-    CREATED_OFFSET = EVENT_HEADER_SIZE + 2 + 50,
-    BINLOG_VERSION = 4,
-    VERSION_FIELD = 50, /* bytes of the server version in an FDE */
-    FDE_FIXED = 57,     /* bytes of an FDE's body before the post header lengths */
-    FDE_TAIL = 5,       /* bytes at the end of an FDE: checksum algorithm and checksum */
-    QUERY_POST_HEADER = 13
-};
+/* offsets in an event */
+constexpr int TYPE_OFFSET = 4;
+constexpr int SERVER_ID_OFFSET = 5;
+constexpr int SIZE_OFFSET = 9;
+constexpr int LOG_POS_OFFSET = 13;
+constexpr int FLAGS_OFFSET = 17;
+/* offset of `created` in a format description event (FDE) */
+constexpr int CREATED_OFFSET = EVENT_HEADER_SIZE + 2 + 50;
+constexpr int BINLOG_VERSION = 4;
+constexpr int VERSION_FIELD = 50; /* bytes of the server version in an FDE */
+constexpr int FDE_FIXED = 57;     /* bytes of an FDE's body before the post header lengths */
+constexpr int FDE_TAIL = 5;       /* bytes at the end of an FDE: checksum algorithm and checksum */
+constexpr int QUERY_POST_HEADER = 13;
 
 /* ---- types ---- */
 
@@ -452,7 +450,7 @@ int event_build_format(struct buf *out, const uint8_t *fde, size_t n, unsigned h
 void event_build_crashed_file(struct buf *out, const uint8_t *fde, const struct event_format *f,
                               uint32_t server_id)
 {
-    enum { EMPTY_SET_SIZE = 8 };
+    constexpr int EMPTY_SET_SIZE = 8;
     size_t file = out->len;
     buf_bytes(out, EVENT_MAGIC, EVENT_MAGIC_SIZE);
     (void)event_build_format(out, fde, event_size(fde), EVENT_FDE_CREATED_0, nullptr);

@@ -19,15 +19,14 @@
 #define EVENT_MAGIC "\xfe\x62\x69\x6e"
 #define EVENT_MAGIC_ENCRYPTED "\xfd\x62\x69\x6e"
 
-enum {
-    EVENT_MAGIC_SIZE = 4,
-    EVENT_HEADER_SIZE = 19,
-    EVENT_CRC_SIZE = 4,
-    EVENT_NAME_SIZE = 512,                 /* bytes of a file name, with its NUL */
-    EVENT_VERSION_SIZE = 51,               /* bytes of a server version, with its NUL */
-    EVENT_FORMAT_MAX = 1024,               /* max bytes of a format description event (FDE) */
-    EVENT_SIZE_MAX = (1 << 30) + (1 << 20) /* the largest max_allowed_packet, and a margin */
-};
+constexpr int EVENT_MAGIC_SIZE = 4;
+constexpr int EVENT_HEADER_SIZE = 19;
+constexpr int EVENT_CRC_SIZE = 4;
+constexpr int EVENT_NAME_SIZE = 512;   /* bytes of a file name, with its NUL */
+constexpr int EVENT_VERSION_SIZE = 51; /* bytes of a server version, with its NUL */
+constexpr int EVENT_FORMAT_MAX = 1024; /* max bytes of a format description event (FDE) */
+/* the largest max_allowed_packet, and a margin */
+constexpr int EVENT_SIZE_MAX = (1 << 30) + (1 << 20);
 
 /* ---- types ---- */
 
@@ -88,14 +87,14 @@ enum event_type : uint8_t {
 const char *event_type_name(uint8_t type); /* "Unknown" if the type is not in the table */
 bool event_type_is_known(uint8_t type);
 
-enum {
-    /* Only in a format description: the file is being written, or its server crashed. Not part of
-     * the checksum. */
-    EVENT_FLAG_IN_USE = 0x0001,
-    EVENT_FLAG_ARTIFICIAL = 0x0020, /* the source made the event for the stream only */
-    EVENT_FLAG_IGNORABLE = 0x0080,  /* a reader that does not know the type may skip the event */
-    EVENT_FLAG_SKIP = 0x8000        /* MariaDB: the event was logged with @@skip_replication on */
-};
+/* Only in a format description: the file is being written, or its server crashed. Not part of
+ * the checksum. */
+constexpr int EVENT_FLAG_IN_USE = 0x0001;
+constexpr int EVENT_FLAG_ARTIFICIAL = 0x0020; /* the source made the event for the stream only */
+/* a reader that does not know the type may skip the event */
+constexpr int EVENT_FLAG_IGNORABLE = 0x0080;
+/* MariaDB: the event was logged with @@skip_replication on */
+constexpr int EVENT_FLAG_SKIP = 0x8000;
 
 /* ---- header and format ---- */
 
@@ -166,16 +165,14 @@ int event_body(const struct event_format *f, const uint8_t *event, size_t n, str
 
 /* ---- parsers ---- */
 
-enum {
-    /* bits in the flags byte of MariaDB's GTID event (MariaDB calls it flags2) */
-    GTID_STANDALONE = 0x01,
-    GTID_GROUP_COMMIT_ID = 0x02,
-    GTID_TRANSACTIONAL = 0x04,
-    GTID_ALLOW_PARALLEL = 0x08,
-    GTID_DDL = 0x20,
-    GTID_PREPARED_XA = 0x40,
-    GTID_COMPLETED_XA = 0x80
-};
+/* bits in the flags byte of MariaDB's GTID event (MariaDB calls it flags2) */
+constexpr int GTID_STANDALONE = 0x01;
+constexpr int GTID_GROUP_COMMIT_ID = 0x02;
+constexpr int GTID_TRANSACTIONAL = 0x04;
+constexpr int GTID_ALLOW_PARALLEL = 0x08;
+constexpr int GTID_DDL = 0x20;
+constexpr int GTID_PREPARED_XA = 0x40;
+constexpr int GTID_COMPLETED_XA = 0x80;
 
 struct event_gtid {
     struct gtid gtid; /* FLAVOUR_NONE for ANONYMOUS_GTID */
@@ -198,7 +195,8 @@ int event_gtid_read(const struct event_format *f, const uint8_t *event, size_t n
                     struct event_gtid *g, struct errmsg *em);
 
 /* flags of a GTID_LIST, in the top four bits of its first field */
-enum { GTID_LIST_UNTIL_REACHED = 1, GTID_LIST_IGN_GTIDS = 2 };
+constexpr int GTID_LIST_UNTIL_REACHED = 1;
+constexpr int GTID_LIST_IGN_GTIDS = 2;
 /* Reads PREVIOUS_GTIDS into a MySQL set, or GTID_LIST into a MariaDB state. Replaces the content of
  * `set`. `flags` gets the flags of a GTID_LIST, and may be NULL. */
 int event_gtid_list_read(const struct event_format *f, const uint8_t *event, size_t n,
@@ -252,7 +250,8 @@ struct span event_query_databases(const struct event_query *q);
 uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_t n);
 
 /* The content of TRANSACTION_PAYLOAD: the events of a transaction, compressed. */
-enum { PAYLOAD_ZSTD = 0, PAYLOAD_PLAIN = 255 };
+constexpr int PAYLOAD_ZSTD = 0;
+constexpr int PAYLOAD_PLAIN = 255;
 enum payload_field : uint64_t {
     PAYLOAD_FIELD_END,
     PAYLOAD_FIELD_PACKED_SIZE,
@@ -303,7 +302,9 @@ void event_build_crashed_file(struct buf *out, const uint8_t *fde, const struct 
 /* Changes that event_build_format makes in a format description event (FDE). CREATED_0 sets
  * `created` to 0; otherwise a replica drops its temporary tables. LOG_POS_0 sets log_pos to 0, for
  * a dump that begins in the middle of a file. */
-enum { EVENT_FDE_AS_IS = 0, EVENT_FDE_CREATED_0 = 1, EVENT_FDE_LOG_POS_0 = 2 };
+constexpr int EVENT_FDE_AS_IS = 0;
+constexpr int EVENT_FDE_CREATED_0 = 1;
+constexpr int EVENT_FDE_LOG_POS_0 = 2;
 /* Copies a file's FDE for a stream. The copy has the in-use bit cleared, the changes that `how`
  * asks for, and a correct CRC. E_MALFORMED: it is not an FDE. */
 int event_build_format(struct buf *out, const uint8_t *fde, size_t n, unsigned how,

@@ -10,7 +10,10 @@
 
 #include <string.h>
 
-enum { MYSQL_POST_HEADER_56 = 25, MYSQL_POST_HEADER = 42, TIMESTAMP_SIZE = 7, VERSION_SIZE = 4 };
+constexpr int MYSQL_POST_HEADER_56 = 25;
+constexpr int MYSQL_POST_HEADER = 42;
+constexpr int TIMESTAMP_SIZE = 7;
+constexpr int VERSION_SIZE = 4;
 
 /* ---- MySQL: GTID, ANONYMOUS_GTID ---- */
 

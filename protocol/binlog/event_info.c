@@ -8,13 +8,12 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum {
-    QUERY_SUPPRESS_USE = 0x8, /* flag in the header: the statement needs no USE before it */
-    ROWS_STMT_END = 1,        /* the two ROWS_... flags are in the body of a rows event */
-    ROWS_SQL_FOREIGN_KEY = 0x10,
-    XA_PART_MAX = 64,  /* max bytes of each of the two parts of an XA name */
-    TEXT_MAX = 1 << 20 /* texts are cut after this many bytes */
-};
+/* flag in the header: the statement needs no USE before it */
+constexpr int QUERY_SUPPRESS_USE = 0x8;
+constexpr int ROWS_STMT_END = 1; /* the two ROWS_... flags are in the body of a rows event */
+constexpr int ROWS_SQL_FOREIGN_KEY = 0x10;
+constexpr int XA_PART_MAX = 64;   /* max bytes of each of the two parts of an XA name */
+constexpr int TEXT_MAX = 1 << 20; /* texts are cut after this many bytes */
 
 static void info_put_text(struct buf *out, struct cur text)
 {
@@ -57,14 +56,12 @@ static void info_put_rows(const struct event_format *f, uint8_t type, struct cur
 static const uint8_t status_sizes[] = {4, 8, 0, 4, 6, 0, 0, 2, 2, 8, 4,
                                        0, 0, 3, 8, 8, 1, 8, 2, 1, 1};
 
-enum {
-    STATUS_CATALOG = 2,
-    STATUS_INVOKER = 11,
-    STATUS_DB_NAMES = 12,
-    STATUS_DDL_XID = 17,
-    /* as the number of database names, this means: too many, so the event lists none */
-    DB_NAMES_OVER = 254
-};
+constexpr int STATUS_CATALOG = 2;
+constexpr int STATUS_INVOKER = 11;
+constexpr int STATUS_DB_NAMES = 12;
+constexpr int STATUS_DDL_XID = 17;
+/* as the number of database names, this means: too many, so the event lists none */
+constexpr int DB_NAMES_OVER = 254;
 
 /* Skips one status variable of a QUERY event. Returns false if the variable is unknown: its length
  * is unknown too, so the later ones cannot be found. */
@@ -95,7 +92,9 @@ static bool skip_status(struct cur *c, uint8_t code)
 
 struct event_session event_query_session(const struct event_query *q)
 {
-    enum { SQL_MODE = 1, CHARSETS = 4 }; /* codes of status variables, in the order of the event */
+    /* codes of status variables, in the order of the event */
+    constexpr int SQL_MODE = 1;
+    constexpr int CHARSETS = 4;
     struct event_session session = {};
     struct cur status = cur_of(q->status.data, q->status.len);
     while (cur_left(&status) > 0) {
@@ -276,7 +275,8 @@ static int put_payload(const struct event_format *f, const uint8_t *event, size_
 /* Prints a text or a decimal as hexadecimal bytes, without the name of its character set. */
 static void put_user_var(struct cur *body, struct buf *out)
 {
-    enum { TYPE_REAL = 1, TYPE_INT = 2 };
+    constexpr int TYPE_REAL = 1;
+    constexpr int TYPE_INT = 2;
     struct cur name = cur_sub(body, cur_u32(body));
     bool null = cur_u8(body);
     uint8_t type = null ? 0 : cur_u8(body);

@@ -32,21 +32,20 @@
     "it may change the tables of this account, but was logged as a statement that cannot be passed on. The source needs binlog_format=ROW, and DDL with names beyond ASCII has to be in UTF-8 or latin1"
 /* clang-format on */
 
-enum {
-    /* offsets in an event */
-    TYPE_AT = 4,
-    LOG_POS_AT = 13,
-    FLAGS_AT = 17,
-    ROWS_FLAGS_AT = EVENT_HEADER_SIZE + 6,
+/* offsets in an event */
+constexpr int TYPE_AT = 4;
+constexpr int LOG_POS_AT = 13;
+constexpr int FLAGS_AT = 17;
+constexpr int ROWS_FLAGS_AT = EVENT_HEADER_SIZE + 6;
 
-    /* bytes of a QUERY event before its text, if it has no status variables and no database */
-    BARE_QUERY_SIZE = EVENT_HEADER_SIZE + 13 + 1,
-    XID_SIZE = EVENT_HEADER_SIZE + 8,
-    QUERY_DB_LENGTH_AT = EVENT_HEADER_SIZE + 8, /* after the thread and the time that it took */
-    DECIDED_MAX = 128,                          /* bytes */
-    DECISIONS = 32,
-    SHOWN_IDS_MAX = 1 << 20 /* bytes */
-};
+/* bytes of a QUERY event before its text, if it has no status variables and no database */
+constexpr int BARE_QUERY_SIZE = EVENT_HEADER_SIZE + 13 + 1;
+constexpr int XID_SIZE = EVENT_HEADER_SIZE + 8;
+/* after the thread and the time that it took */
+constexpr int QUERY_DB_LENGTH_AT = EVENT_HEADER_SIZE + 8;
+constexpr int DECIDED_MAX = 128; /* bytes */
+constexpr int DECISIONS = 32;
+constexpr int SHOWN_IDS_MAX = 1 << 20; /* bytes */
 
 /* An event that the filter is deciding on. */
 struct fed_event {
@@ -237,12 +236,13 @@ static int hide_event(struct filter *f, const struct fed_event *e, struct errmsg
     return rv;
 }
 
+constexpr int FLAG_SUPPRESS_USE = 0x08;
+
 /* Queues an event that the filter makes itself, with the time and the server_id of `e`. Its body is
  * zeros up to the offset `text_at`. */
 static int put_made_event(struct filter *f, const struct fed_event *e, uint8_t type, size_t text_at,
                           const char *text, struct errmsg *em)
 {
-    enum { FLAG_SUPPRESS_USE = 0x08 };
     uint8_t head[BARE_QUERY_SIZE] = {};
     memcpy(head, e->bytes, EVENT_HEADER_SIZE);
     head[TYPE_AT] = type;

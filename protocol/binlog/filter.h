@@ -63,7 +63,7 @@ struct filter_output {
 int filter_next(struct filter *f, struct filter_output *out, struct errmsg *em);
 /* `max` must be 4 or more. Only events above FILTER_WHOLE_MAX bytes come in pieces. */
 struct span filter_next_piece(struct filter *f, size_t max);
-enum { FILTER_WHOLE_MAX = 256 << 10 };
+constexpr int FILTER_WHOLE_MAX = 256 << 10;
 
 /* Has filter_next more to return? */
 bool filter_is_busy(const struct filter *f);

@@ -22,7 +22,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAMES_MAX = 64 << 20 /* bytes */, NUMBERED_MAX = 64 };
+constexpr int NAMES_MAX = 64 << 20; /* bytes */
+constexpr int NUMBERED_MAX = 64;
 
 struct written_name {
     size_t from, to; /* offsets in the text */

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { SIZE_AT = 9 /* in the header of an event */ };
+constexpr int SIZE_AT = 9; /* in the header of an event */
 
 void filter_queue_init(struct filter_queue *q)
 {

@@ -3,7 +3,9 @@
 
 #include "protocol/binlog/rows.h"
 
-enum { HAS_ORIGINAL_SIZE = 1, TYPE_AT = 4, SIZE_AT = 9 };
+constexpr int HAS_ORIGINAL_SIZE = 1;
+constexpr int TYPE_AT = 4;
+constexpr int SIZE_AT = 9;
 
 int fragment_read(struct cur body, uint32_t previous, struct fragment *fragment, struct errmsg *em)
 {

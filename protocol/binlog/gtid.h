@@ -29,11 +29,9 @@ const char *flavour_name(enum flavour flavour); /* "none", "MySQL", "MariaDB" */
 
 /* ---- one GTID ---- */
 
-enum {
-    GTID_TAG_MAX = 32,
-    GTID_TEXT_SIZE = 96, /* bytes; enough for any GTID with its NUL */
-    UUID_TEXT_SIZE = 37  /* bytes, with the NUL */
-};
+constexpr int GTID_TAG_MAX = 32;
+constexpr int GTID_TEXT_SIZE = 96; /* bytes; enough for any GTID with its NUL */
+constexpr int UUID_TEXT_SIZE = 37; /* bytes, with the NUL */
 
 /* The largest transaction number of MySQL. MariaDB may use all 64 bits. */
 #define GTID_GNO_MAX ((uint64_t)INT64_MAX - 1)
@@ -69,7 +67,7 @@ int uuid_parse(uint8_t uuid[16], const char *text);
 /* ---- sets ---- */
 
 /* A set has at most this many intervals; for MariaDB, this many (domain, server) pairs. */
-enum { GTID_SET_MAX = 4 * 1024 * 1024 };
+constexpr int GTID_SET_MAX = 4 * 1024 * 1024;
 
 struct gtid_set;
 

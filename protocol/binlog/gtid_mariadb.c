@@ -14,7 +14,9 @@
 #include <string.h>
 
 /* A GTID_LIST begins with its number of entries, in 28 bits. The two sizes are in bytes. */
-enum { LIST_COUNT_BITS = 28, LIST_ENTRY_SIZE = 16, LIST_EMPTY_PADDING = 2 };
+constexpr int LIST_COUNT_BITS = 28;
+constexpr int LIST_ENTRY_SIZE = 16;
+constexpr int LIST_EMPTY_PADDING = 2;
 
 /* ---- finding ---- */
 

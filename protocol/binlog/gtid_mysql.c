@@ -568,7 +568,10 @@ static void mysql_print(const struct gtid_set *set, bool, struct buf *out)
 
 /* SID_MIN_...: min bytes of an encoded (uuid, tag) entry. INTERVAL_SIZE: bytes of an encoded
  * interval. */
-enum { TAGGED_FORMAT = 1, SID_MIN_UNTAGGED = 24, SID_MIN_TAGGED = 25, INTERVAL_SIZE = 16 };
+constexpr int TAGGED_FORMAT = 1;
+constexpr int SID_MIN_UNTAGGED = 24;
+constexpr int SID_MIN_TAGGED = 25;
+constexpr int INTERVAL_SIZE = 16;
 
 static bool has_tags(const struct gtid_set *set)
 {

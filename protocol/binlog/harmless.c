@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-enum { VERB_MAX = 80 }; /* bytes */
+constexpr int VERB_MAX = 80; /* bytes */
 
 /* A restart empties each MEMORY table, and the server notes that in its binlog. The statement
  * itself removes no row. */

@@ -5,7 +5,7 @@
 
 #include "protocol/binlog/event.h"
 
-enum { HARMLESS_UNPACKED_MAX = 1 << 20 }; /* bytes; anything larger counts as a change */
+constexpr int HARMLESS_UNPACKED_MAX = 1 << 20; /* bytes; anything larger counts as a change */
 
 /* Reads the statement of a query event. A compressed one is unpacked into `text`. */
 bool harmless_read_statement(const struct event_format *f, const uint8_t *event, size_t n,

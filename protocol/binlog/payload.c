@@ -11,7 +11,7 @@
 
 #include <zstd.h>
 
-enum { PIECE = 128 << 10 }; /* bytes that are decompressed at once */
+constexpr int PIECE = 128 << 10; /* bytes that are decompressed at once */
 
 struct payload_stream {
     ZSTD_DCtx *zstd;
@@ -112,7 +112,7 @@ int payload_stream_next(struct payload_stream *s, struct span *event, struct err
 /* ---- packing ---- */
 
 /* Above MySQL's default of 3, so that the result is nearly always smaller than the original. */
-enum { PACK_LEVEL = 6 };
+constexpr int PACK_LEVEL = 6;
 
 struct payload_packer {
     ZSTD_CCtx *zstd;

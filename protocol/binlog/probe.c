@@ -8,10 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    PROBE_BYTES_MAX = 2048, /* of all uncompressed events of a probe */
-    ROW_BYTES_MAX = 25      /* of its row; two rows are longer */
-};
+constexpr int PROBE_BYTES_MAX = 2048; /* of all uncompressed events of a probe */
+constexpr int ROW_BYTES_MAX = 25;     /* of its row; two rows are longer */
 
 void probe_account_name(const char *failover_user, char name[PROBE_NAME_SIZE])
 {

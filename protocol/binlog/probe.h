@@ -14,7 +14,7 @@
 #define PROBE_ACCOUNT "holdfast_probe_"   /* followed by 8 hexadecimal digits */
 #define PROBE_SAVEPOINT "holdfast_probe_" /* followed by 16 hexadecimal digits */
 
-enum { PROBE_NAME_SIZE = 32 }; /* bytes of the name of a savepoint or of the account */
+constexpr int PROBE_NAME_SIZE = 32; /* bytes of the name of a savepoint or of the account */
 
 /* The probe account has the password and the hosts of the failover account, and this name. */
 void probe_account_name(const char *failover_user, char name[PROBE_NAME_SIZE]);

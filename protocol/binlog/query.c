@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-enum { NAME_SIZE = 257 }; /* bytes: 64 characters of 4 bytes, and a NUL */
+constexpr int NAME_SIZE = 257; /* bytes: 64 characters of 4 bytes, and a NUL */
 
 struct target {
     char db[NAME_SIZE];    /* "": unknown */

@@ -20,11 +20,9 @@ enum query_kind {
 
 enum query_kind query_kind(const struct event_query *q);
 
-enum {
-    QUERY_DROPS_TABLE = 1,
-    QUERY_RENAMES_TABLE = 2,
-    QUERY_REMOVES_ROWS = 4 /* all rows of a table or a partition, by DROP or TRUNCATE */
-};
+constexpr int QUERY_DROPS_TABLE = 1;
+constexpr int QUERY_RENAMES_TABLE = 2;
+constexpr int QUERY_REMOVES_ROWS = 4; /* all rows of a table or a partition, by DROP or TRUNCATE */
 /* Which of these a QUERY_DDL does. */
 unsigned query_effects(const struct event_query *q);
 

@@ -10,7 +10,9 @@
 #include <strings.h>
 
 /* bits of sql_mode; with MSSQL, MariaDB takes [name] for a quoted name */
-enum { MODE_ANSI_QUOTES = 1 << 2, MODE_MSSQL = 1 << 10, MODE_NO_BACKSLASH_ESCAPES = 1 << 20 };
+constexpr int MODE_ANSI_QUOTES = 1 << 2;
+constexpr int MODE_MSSQL = 1 << 10;
+constexpr int MODE_NO_BACKSLASH_ESCAPES = 1 << 20;
 
 static const struct charset_rule {
     const char *prefix; /* of its collations; the last row matches all others */

@@ -9,7 +9,7 @@
 #include "protocol/binlog/deflated.h"
 #include "protocol/wire/packet.h"
 
-enum { OPTION_JSON_DIFFS = 1 };
+constexpr int OPTION_JSON_DIFFS = 1;
 
 static const struct {
     bool is_rows;

@@ -13,11 +13,11 @@
 enum rows_kind { ROWS_INSERT, ROWS_UPDATE, ROWS_DELETE, ROWS_KINDS };
 
 /* the flags of a row event */
-enum {
-    ROWS_STATEMENT_END = 0x01,
-    ROWS_NO_FOREIGN_KEY_CHECKS = 0x02, /* foreign_key_checks was off, so no cascade has run */
-    ROWS_CASCADES_LOGGED = 0x10 /* MySQL 9.6 and later: rows that a cascade changes are logged */
-};
+constexpr int ROWS_STATEMENT_END = 0x01;
+/* foreign_key_checks was off, so no cascade has run */
+constexpr int ROWS_NO_FOREIGN_KEY_CHECKS = 0x02;
+/* MySQL 9.6 and later: rows that a cascade changes are logged */
+constexpr int ROWS_CASCADES_LOGGED = 0x10;
 
 struct rows_event {
     enum rows_kind kind;

@@ -31,13 +31,17 @@ enum table_map_field : uint8_t {
     FIELD_DIMENSIONS = 13, /* dimensions of VECTOR columns */
 };
 
-enum {
-    POST_HEADER_SIZE = 8, /* bytes: the number of the table, and flags */
-    COLUMNS_MAX = 4096    /* max columns of a table, as in MySQL and MariaDB */
-};
+constexpr int POST_HEADER_SIZE = 8; /* bytes: the number of the table, and flags */
+constexpr int COLUMNS_MAX = 4096;   /* max columns of a table, as in MySQL and MariaDB */
 
 /* Classes of types. TEXT_OF_MARIADB: a type that only MariaDB counts as a text. */
-enum { NUMBER = 1, TEXT = 2, TEXT_OF_MARIADB = 4, GEOMETRY = 8, VECTOR = 16, ENUM = 32, SET = 64 };
+constexpr int NUMBER = 1;
+constexpr int TEXT = 2;
+constexpr int TEXT_OF_MARIADB = 4;
+constexpr int GEOMETRY = 8;
+constexpr int VECTOR = 16;
+constexpr int ENUM = 32;
+constexpr int SET = 64;
 
 static const struct {
     bool is_logged; /* false: this type is not used in binlogs */

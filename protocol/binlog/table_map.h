@@ -10,18 +10,16 @@
 #include "protocol/binlog/event.h"
 
 /* Bytes. A column's name has up to 64 characters of 4 bytes, and a NUL. */
-enum { TABLE_MAP_NAME_SIZE = 257 };
+constexpr int TABLE_MAP_NAME_SIZE = 257;
 /* A column has up to 65 digits, but a DECIMAL in a JSON document may have more. */
-enum { DECIMAL_DIGITS_MAX = 81 };
+constexpr int DECIMAL_DIGITS_MAX = 81;
 
 /* The facts that an event may lack. */
-enum {
-    TABLE_MAP_SIGNS = 1,
-    TABLE_MAP_COLLATIONS = 2,        /* of texts */
-    TABLE_MAP_CHOICE_COLLATIONS = 4, /* of ENUM and SET columns */
-    TABLE_MAP_CHOICES = 8,           /* the values of ENUM and SET columns */
-    TABLE_MAP_NAMES = 16             /* and the primary key */
-};
+constexpr int TABLE_MAP_SIGNS = 1;
+constexpr int TABLE_MAP_COLLATIONS = 2;        /* of texts */
+constexpr int TABLE_MAP_CHOICE_COLLATIONS = 4; /* of ENUM and SET columns */
+constexpr int TABLE_MAP_CHOICES = 8;           /* the values of ENUM and SET columns */
+constexpr int TABLE_MAP_NAMES = 16;            /* and the primary key */
 
 #define COLLATION_UNKNOWN "?"
 

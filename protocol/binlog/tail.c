@@ -18,7 +18,8 @@
 #include <string.h>
 
 /* max bytes of the list of tables or sessions, and of a decompressed transaction */
-enum { LIST_MAX = 1 << 20, UNPACKED_MAX = 1 << 30 };
+constexpr int LIST_MAX = 1 << 20;
+constexpr int UNPACKED_MAX = 1 << 30;
 
 void tail_init(struct tail *t, const struct gtid_set *held)
 {

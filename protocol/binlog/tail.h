@@ -15,7 +15,7 @@
 #include "protocol/binlog/cut_rows.h"
 #include "protocol/binlog/txn.h"
 
-enum { TAIL_FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* of the byte with a file's in-use bit */
+constexpr int TAIL_FLAGS_OFFSET = EVENT_MAGIC_SIZE + 17; /* of the byte with a file's in-use bit */
 
 struct tail {
     /* True: the tail has a transaction that the cluster does not hold. The cut is before the first

@@ -46,7 +46,9 @@ static const uint8_t kinds[256] = {
  *
  * An XA transaction normally ends with XA_PREPARE. If it was rolled back, but a part of it could
  * not be undone, it is written too and ends with a statement such as XA ROLLBACK. */
-enum { BAD = 0, ADD = TXN_INSIDE, END = TXN_END };
+constexpr int BAD = 0;
+constexpr int ADD = TXN_INSIDE;
+constexpr int END = TXN_END;
 
 /* clang-format off */
 static const uint8_t meanings[][5] = {
@@ -76,7 +78,7 @@ struct partial_event {
 /* Since 5.7, every transaction of MySQL begins with a GTID event. The file's format description
  * shows whether the server is that new: it gives this size, in bytes, for the fixed fields of a
  * GTID event. */
-enum { GTID_POST_HEADER_57 = 42 };
+constexpr int GTID_POST_HEADER_57 = 42;
 
 static const char *state_text(enum txn_state state)
 {

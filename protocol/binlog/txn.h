@@ -22,13 +22,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum {
-    TXN_BETWEEN = 0, /* the event is between transactions, such as FDE, ROTATE, GTID_LIST */
-    TXN_INSIDE = 1,  /* a transaction is open after the event */
-    /* The event ended a transaction. It may also have begun it: an INCIDENT, or a DDL statement
-     * without a GTID. */
-    TXN_END = 2
-};
+/* the event is between transactions, such as FDE, ROTATE, GTID_LIST */
+constexpr int TXN_BETWEEN = 0;
+constexpr int TXN_INSIDE = 1; /* a transaction is open after the event */
+/* The event ended a transaction. It may also have begun it: an INCIDENT, or a DDL statement
+ * without a GTID. */
+constexpr int TXN_END = 2;
 
 enum txn_state {
     TXN_IDLE, /* between transactions */
@@ -60,7 +59,7 @@ int txn_feed(struct txn *t, const struct event_format *f, const uint8_t *event, 
 
 /* How many bytes of an event of n bytes the tracker needs. For events with statements, rows or
  * data, that is at most TXN_HEAD; otherwise all. */
-enum { TXN_HEAD = 128 << 10 };
+constexpr int TXN_HEAD = 128 << 10;
 size_t txn_head(uint8_t type, size_t n);
 /* The same as txn_feed if only the first `there` bytes are available: at least as many as txn_head
  * says. */

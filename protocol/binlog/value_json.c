@@ -31,10 +31,8 @@ enum json_type : uint8_t {
     JSON_OPAQUE = 15 /* a value of an SQL type */
 };
 
-enum {
-    DEPTH_MAX = 128,       /* arrays and objects within each other; the server allows 100 */
-    BASE64_LINE_BYTES = 57 /* they become 76 characters */
-};
+constexpr int DEPTH_MAX = 128; /* arrays and objects within each other; the server allows 100 */
+constexpr int BASE64_LINE_BYTES = 57; /* they become 76 characters */
 
 struct document {
     struct buf *out;

@@ -4,7 +4,7 @@
  * than in 8.4, and an account has to outlast an upgrade of its server. */
 #include "protocol/dialect/privileges.h"
 
-enum { NEVER = 999999 }; /* as a version */
+constexpr int NEVER = 999999; /* as a version */
 
 /* Rows with the same object are next to each other. */
 static const struct privilege PRIVILEGES[] = {

@@ -3,10 +3,8 @@
 
 #include <stdio.h>
 
-enum {
-    RETRY_S = 900, /* after a failure; longer than the period of the hosts' timers */
-    SKEW_S = 300   /* a time that is further in the future came from a wrong clock */
-};
+constexpr int RETRY_S = 900; /* after a failure; longer than the period of the hosts' timers */
+constexpr int SKEW_S = 300;  /* a time that is further in the future came from a wrong clock */
 
 const char *const BACKUP_STATE_NAMES[BACKUP_STATES] = {"free",    "running", "uploaded", "good",
                                                        "damaged", "failed",  "deleting"};

@@ -35,7 +35,7 @@ enum backup_test : uint8_t {
     BACKUP_TEST_COMPARISON
 };
 
-enum { BACKUP_SEVERAL_READERS = 1 };
+constexpr int BACKUP_SEVERAL_READERS = 1;
 
 struct base_backup {
     uint32_t slot;

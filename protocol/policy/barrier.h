@@ -14,7 +14,7 @@
 /* After a barrier is armed, a probe has this many seconds to prove that it holds commits. Without
  * that proof, the leader reports the problem no_barrier. If semi-sync has released a commit without
  * an ACK in the meantime, the leader also records a loss window. */
-enum { BARRIER_PROOF_S = 15 };
+constexpr int BARRIER_PROOF_S = 15;
 
 /* Records store these numbers. */
 enum barrier_state : uint8_t {

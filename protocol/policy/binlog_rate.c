@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-enum { FADING_HOURS = 730 }; /* the peak loses this part of itself each hour */
+constexpr int FADING_HOURS = 730; /* the peak loses this part of itself each hour */
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {

@@ -10,7 +10,9 @@
 
 #include <stdint.h>
 
-enum { RATE_HOUR_S = 3600, RATE_HOURS = 24, RATE_DAY_S = RATE_HOURS * RATE_HOUR_S };
+constexpr int RATE_HOUR_S = 3600;
+constexpr int RATE_HOURS = 24;
+constexpr int RATE_DAY_S = RATE_HOURS * RATE_HOUR_S;
 
 struct binlog_rate {
     uint64_t hour, day; /* the bytes of the busiest hour, and of 24 hours */

@@ -39,13 +39,11 @@ enum check_effect {
 };
 
 /* The servers that have to pass a check. */
-enum {
-    OF_SOURCE = 1,
-    OF_CANDIDATE = 2,
-    OF_OTHER = 4, /* a known server that is neither the source nor a candidate */
-    OF_BOTH = OF_SOURCE | OF_CANDIDATE,
-    OF_REPLICAS = OF_CANDIDATE | OF_OTHER
-};
+constexpr int OF_SOURCE = 1;
+constexpr int OF_CANDIDATE = 2;
+constexpr int OF_OTHER = 4; /* a known server that is neither the source nor a candidate */
+constexpr int OF_BOTH = OF_SOURCE | OF_CANDIDATE;
+constexpr int OF_REPLICAS = OF_CANDIDATE | OF_OTHER;
 
 /* clang-format off */
 

@@ -27,13 +27,12 @@ enum standby decide_standby(const struct policy *policy, struct server_status st
 
 enum sync_reason decide_durability(const struct durability_facts *f)
 {
-    enum {
-        TAKEOVER_S = 5, /* for a new leader to connect to the source and reach a verdict */
-        MOVE_S = 20,    /* for the candidates of a dead node to move to another one */
-        GUARD_SILENT_S = 10,
-        CHECKS_VALID_S = 120,
-        CALM_S = 3,
-    };
+    /* for a new leader to connect to the source and reach a verdict */
+    constexpr int TAKEOVER_S = 5;
+    constexpr int MOVE_S = 20; /* for the candidates of a dead node to move to another one */
+    constexpr int GUARD_SILENT_S = 10;
+    constexpr int CHECKS_VALID_S = 120;
+    constexpr int CALM_S = 3;
     bool is_relaxed = f->state == SYNC_RELAXED;
     if (!f->is_enabled) {
         return SYNCS_BY_SETTING;

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SENTENCES_MAX = 1 << 16 }; /* bytes; more than the findings of one check can fill */
+constexpr int SENTENCES_MAX = 1 << 16; /* bytes; more than the findings of one check can fill */
 
 #define FINDING_ROW(code, sentence) [FOUND_##code] = {#code, sentence},
 static const struct {

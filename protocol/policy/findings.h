@@ -126,12 +126,10 @@ enum finding_code {
 };
 /* clang-format on */
 
-enum {
-    FINDING_CODE_SIZE = 32,   /* bytes */
-    FINDING_VALUE_SIZE = 300, /* bytes */
-    FINDING_TEXT_SIZE = 400,  /* bytes of the sentence for one check */
-    CHECK_FINDINGS_MAX = 7    /* findings of one check */
-};
+constexpr int FINDING_CODE_SIZE = 32;   /* bytes */
+constexpr int FINDING_VALUE_SIZE = 300; /* bytes */
+constexpr int FINDING_TEXT_SIZE = 400;  /* bytes of the sentence for one check */
+constexpr int CHECK_FINDINGS_MAX = 7;   /* findings of one check */
 
 struct finding {
     char code[FINDING_CODE_SIZE]; /* a later version may have stored a name that we do not know */

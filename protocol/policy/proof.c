@@ -3,11 +3,9 @@
 
 #include <string.h>
 
-enum {
-    DELAY_MIN_US = 5000,
-    DELAY_MAX_US = 50000,      /* in addition to one round trip */
-    ROUND_TRIP_MAX_US = 200000 /* a longer one is caused by overload, not by distance */
-};
+constexpr int DELAY_MIN_US = 5000;
+constexpr int DELAY_MAX_US = 50000;       /* in addition to one round trip */
+constexpr int ROUND_TRIP_MAX_US = 200000; /* a longer one is caused by overload, not by distance */
 
 bool decide_probing(enum mode mode, const char *setting)
 {

@@ -20,7 +20,10 @@
 #include <string.h>
 #include <strings.h>
 
-enum { UNKNOWN_VARIABLE = 1193, PARSE_ERROR = 1064, HOUR_MS = 3600000, DAY_S = 86400 };
+constexpr int UNKNOWN_VARIABLE = 1193;
+constexpr int PARSE_ERROR = 1064;
+constexpr int HOUR_MS = 3600000;
+constexpr int DAY_S = 86400;
 
 struct setting_row {
     enum check_id id;
@@ -440,7 +443,7 @@ static const struct setting_row setting_rows[] = {
      .instead = true},
 };
 
-enum { N_CHECKS = sizeof setting_rows / sizeof *setting_rows };
+constexpr int N_CHECKS = sizeof setting_rows / sizeof *setting_rows;
 
 static_assert((int)N_CHECKS <= (int)SETTING_CHECKS_MAX, "each row has room for its result");
 

@@ -53,7 +53,7 @@ struct source_counters {
     uint64_t redo_synced;            /* changes whenever more of it is on disk */
 };
 
-enum { SETTING_CHECKS_MAX = 28 };
+constexpr int SETTING_CHECKS_MAX = 28;
 
 struct setting_checks {
     enum variable_names names;

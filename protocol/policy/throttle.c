@@ -22,7 +22,11 @@
 #define TURN_WAIT_MAX (3 * ENV_S)
 
 /* A key can be in WAYS places of its table. */
-enum { WAYS = 8, PAIRS = 4096, ADDRESSES = 1024, ACCOUNTS = 1024, CHECKS_OF_A_LOGIN = 3 };
+constexpr int WAYS = 8;
+constexpr int PAIRS = 4096;
+constexpr int ADDRESSES = 1024;
+constexpr int ACCOUNTS = 1024;
+constexpr int CHECKS_OF_A_LOGIN = 3;
 
 struct debtor {
     uint64_t key;

@@ -23,11 +23,10 @@
 
 #include <stdint.h>
 
-enum {
-    THROTTLE_BURST = 20,         /* checks for one address, without a wait */
-    THROTTLE_ACCOUNT_BURST = 40, /* the same for one account */
-    THROTTLE_FIRST_TRIES = 100   /* further ones, for addresses that have not failed with it */
-};
+constexpr int THROTTLE_BURST = 20;         /* checks for one address, without a wait */
+constexpr int THROTTLE_ACCOUNT_BURST = 40; /* the same for one account */
+/* further ones, for addresses that have not failed with it */
+constexpr int THROTTLE_FIRST_TRIES = 100;
 
 enum guesser_trust {
     GUESSER_STRANGER,

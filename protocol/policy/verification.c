@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { RECHECK_S = 60 };
+constexpr int RECHECK_S = 60;
 
 /* ---- the format ---- */
 
@@ -147,7 +147,7 @@ bool verification_has_conclusive_pass(const struct verification *v)
 void verification_put_objects(const struct verification *v, enum server_match match,
                               struct buf *out)
 {
-    enum { NAMED = 3 };
+    constexpr int NAMED = 3;
     size_t n = 0;
     for (const struct differing_object *o = v->objects.all; o < v->objects.all + v->objects.n;
          o++) {

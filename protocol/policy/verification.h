@@ -11,12 +11,10 @@
 #include "protocol/policy/policy.h"
 #include "protocol/policy/server_state.h"
 
-enum {
-    VERIFY_PLACE_SIZE = 1024,
-    VERIFY_OBJECTS_MAX = 16,
-    VERIFY_SLOWEST_DAYS = 30,
-    VERIFY_COUNT_MAX = 1000 /* differing rows that are counted for one table */
-};
+constexpr int VERIFY_PLACE_SIZE = 1024;
+constexpr int VERIFY_OBJECTS_MAX = 16;
+constexpr int VERIFY_SLOWEST_DAYS = 30;
+constexpr int VERIFY_COUNT_MAX = 1000; /* differing rows that are counted for one table */
 
 /* These stand for the objects that do not fit into the list. */
 #define OTHER_TABLES "further tables"
@@ -79,7 +77,7 @@ struct verification {
     struct differing_objects objects;
 };
 
-enum { VERIFICATION_FIELDS = 9 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX };
+constexpr int VERIFICATION_FIELDS = 9 + 10 * PASS_KINDS + (9 + 4 * PASS_KINDS) * VERIFY_OBJECTS_MAX;
 extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. It never blames a server. False: the
  * text is invalid. */

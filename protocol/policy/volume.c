@@ -3,14 +3,12 @@
 
 #include <string.h>
 
-enum {
-    /* Even a throttled cloud volume completes this much in a second while it is saturated. A few
-     * small commits stay far below both. */
-    BUSY_BYTES = 1 << 20,
-    BUSY_REQUESTS = 50,
-    TREND_PERIODS = 4,
-    WARNING_MS = 3600000 /* a warning outlasts its reason by this time */
-};
+/* Even a throttled cloud volume completes this much in a second while it is saturated. A few
+ * small commits stay far below both. */
+constexpr int BUSY_BYTES = 1 << 20;
+constexpr int BUSY_REQUESTS = 50;
+constexpr int TREND_PERIODS = 4;
+constexpr int WARNING_MS = 3600000; /* a warning outlasts its reason by this time */
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {

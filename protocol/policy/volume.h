@@ -7,12 +7,10 @@
 
 #include "protocol/admin/feed.h"
 
-enum {
-    VOLUME_SLOW_MS = 1500, /* a test that takes this long is slow */
-    VOLUME_HANG_MS = 3000, /* one that has not returned after this time hangs */
-    /* On a slow volume, the limit depends on the last test, and is at most this. */
-    VOLUME_HANG_MAX_MS = 12000
-};
+constexpr int VOLUME_SLOW_MS = 1500; /* a test that takes this long is slow */
+constexpr int VOLUME_HANG_MS = 3000; /* one that has not returned after this time hangs */
+/* On a slow volume, the limit depends on the last test, and is at most this. */
+constexpr int VOLUME_HANG_MAX_MS = 12000;
 
 /* The I/O that a volume has completed within `ms`. */
 struct volume_io {
@@ -32,11 +30,9 @@ enum volume_health decide_volume_health(const struct volume_facts *f);
 
 /* ---- the forecast ---- */
 
-enum {
-    SPACE_STEP_MS = 300000,
-    SPACE_STEPS = 300, /* 25 hours, so that the history includes a daily purge */
-    SPACE_WARNING_S = 6 * 3600
-};
+constexpr int SPACE_STEP_MS = 300000;
+constexpr int SPACE_STEPS = 300; /* 25 hours, so that the history includes a daily purge */
+constexpr int SPACE_WARNING_S = 6 * 3600;
 
 /* It begins zeroed. */
 struct space_history {

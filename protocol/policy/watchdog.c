@@ -4,12 +4,10 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mutation.h"
 
-enum {
-    PROMPT_MS = 2000,       /* a small commit that takes longer is not prompt */
-    RECENT_MS = 4000,       /* longer than the interval of the probe */
-    OTHER_LEADER_MS = 7000, /* by then the link has tried a new connection */
-    CONFIRMED_MS = 3000     /* a leader acts only on what it has seen itself for this long */
-};
+constexpr int PROMPT_MS = 2000;       /* a small commit that takes longer is not prompt */
+constexpr int RECENT_MS = 4000;       /* longer than the interval of the probe */
+constexpr int OTHER_LEADER_MS = 7000; /* by then the link has tried a new connection */
+constexpr int CONFIRMED_MS = 3000; /* a leader acts only on what it has seen itself for this long */
 
 const char *const CAUSE_NAMES[CAUSES] = {"", "ended", "silent", "volume", "path", "hung"};
 

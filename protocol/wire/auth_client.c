@@ -33,18 +33,17 @@
 
 enum state { GREETING, ANSWER, KEY, DONE, FAILED };
 
-enum {
-    /* bytes of the salt in the first and in the second part of the greeting */
-    SALT_HEAD = 8,
-    SALT_TAIL = AUTH_SALT - SALT_HEAD,
-    MORE_FAST_OK = 3, /* a caching_sha2_password server sends this byte if the scramble is right */
-    /* a caching_sha2_password server sends this byte to ask for the password itself */
-    MORE_FULL = 4,
-    ASK_KEY = 2,        /* byte that asks for the RSA key in caching_sha2_password */
-    ASK_KEY_SHA256 = 1, /* byte that asks for the RSA key in sha256_password */
-    RSA_OUT_MAX = 2048,
-    ATTRS_MAX = 65536,
-};
+/* bytes of the salt in the first and in the second part of the greeting */
+constexpr int SALT_HEAD = 8;
+constexpr int SALT_TAIL = AUTH_SALT - SALT_HEAD;
+/* a caching_sha2_password server sends this byte if the scramble is right */
+constexpr int MORE_FAST_OK = 3;
+/* a caching_sha2_password server sends this byte to ask for the password itself */
+constexpr int MORE_FULL = 4;
+constexpr int ASK_KEY = 2;        /* byte that asks for the RSA key in caching_sha2_password */
+constexpr int ASK_KEY_SHA256 = 1; /* byte that asks for the RSA key in sha256_password */
+constexpr int RSA_OUT_MAX = 2048;
+constexpr int ATTRS_MAX = 65536;
 
 struct client_auth {
     /* a copy, with copies of the texts; the attributes are in `attrs` */
@@ -410,7 +409,8 @@ static int on_key(struct client_auth *a, struct wire *w, const struct packet *p,
 
 static bool is_about_account(unsigned code)
 {
-    enum { ER_ACCESS_DENIED_NO_PASSWORD = 1698, ER_ACCOUNT_LOCKED = 3118 };
+    constexpr int ER_ACCESS_DENIED_NO_PASSWORD = 1698;
+    constexpr int ER_ACCOUNT_LOCKED = 3118;
     return code == ER_ACCESS_DENIED || code == ER_DBACCESS_DENIED ||
            code == ER_SPECIFIC_ACCESS_DENIED || code == ER_ACCESS_DENIED_NO_PASSWORD ||
            code == ER_ACCOUNT_LOCKED;

@@ -37,7 +37,8 @@
 struct wire;
 struct client_auth;
 
-enum { CLIENT_AUTH_MORE = 0, CLIENT_AUTH_DONE = 1 };
+constexpr int CLIENT_AUTH_MORE = 0;
+constexpr int CLIENT_AUTH_DONE = 1;
 
 struct client_auth_attr {
     const char *name;

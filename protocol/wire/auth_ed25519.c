@@ -22,7 +22,8 @@
 #include <string.h>
 
 /* size of an encoded number or point */
-enum { BYTES = 32, DIGEST = 64 /* bytes of a SHA-512 digest */ };
+constexpr int BYTES = 32;
+constexpr int DIGEST = 64; /* bytes of a SHA-512 digest */
 
 static const char PRIME[] = "7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFED";
 static const char ORDER[] = "1000000000000000000000000000000014DEF9DEA2F79CD65812631A5CF5D3ED";

@@ -97,7 +97,7 @@ void account_secret_restrict(struct account_secret *secret, enum auth_plugin plu
     }
 }
 
-enum { VERIFIERS = NATIVE_SIZE + SHA2_SIZE };
+constexpr int VERIFIERS = NATIVE_SIZE + SHA2_SIZE;
 static_assert(offsetof(struct account_secret, sha2) == NATIVE_SIZE,
               "both verifiers are encrypted as one text, at the struct's beginning");
 
@@ -227,7 +227,7 @@ void auth_salt_fit(uint8_t salt[AUTH_SALT])
  * time. This takes some milliseconds. Failure modes: E_MALFORMED if the text has another form. A
  * password that is longer than MySQL allows is refused. */
 
-enum { ROUNDS_UNIT = 1000 };
+constexpr int ROUNDS_UNIT = 1000;
 
 static const char PREFIX[] = "$A$";
 

@@ -13,19 +13,17 @@
 #include <stdint.h>
 
 /* sizes in bytes, except SHA2_STORED_THOUSANDS */
-enum {
-    AUTH_SALT = 20,
-    NATIVE_SIZE = 20,        /* bytes of a scramble or verifier of mysql_native_password */
-    SHA2_SIZE = 32,          /* bytes of a scramble or verifier of caching_sha2_password */
-    AUTH_PASSWORD_MAX = 256, /* max bytes of a password, as in MySQL's SHA-256 plugins */
-    SHA2_STORED_SALT = 20,
-    SHA2_STORED_DIGEST = 43,
-    /* a new struct sha2_stored is hashed with this many thousand rounds */
-    SHA2_STORED_THOUSANDS = 5,
-    ED25519_KEY = 32,
-    ED25519_NONCE = 32,
-    ED25519_SIZE = 64,
-};
+constexpr int AUTH_SALT = 20;
+constexpr int NATIVE_SIZE = 20; /* bytes of a scramble or verifier of mysql_native_password */
+constexpr int SHA2_SIZE = 32;   /* bytes of a scramble or verifier of caching_sha2_password */
+constexpr int AUTH_PASSWORD_MAX = 256; /* max bytes of a password, as in MySQL's SHA-256 plugins */
+constexpr int SHA2_STORED_SALT = 20;
+constexpr int SHA2_STORED_DIGEST = 43;
+/* a new struct sha2_stored is hashed with this many thousand rounds */
+constexpr int SHA2_STORED_THOUSANDS = 5;
+constexpr int ED25519_KEY = 32;
+constexpr int ED25519_NONCE = 32;
+constexpr int ED25519_SIZE = 64;
 
 /* Our client supports all four, our server only the first two. */
 #define AUTH_PLUGINS(X) \
@@ -152,7 +150,8 @@ int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NON
 
 struct auth_rsa; /* does not change after it is made, so any thread may use it */
 
-enum { AUTH_RSA_BITS = 2048, AUTH_RSA_OUT_MAX = 1024 };
+constexpr int AUTH_RSA_BITS = 2048;
+constexpr int AUTH_RSA_OUT_MAX = 1024;
 
 /* Makes a new private key as PEM text. Takes up to a second. */
 int auth_rsa_make(struct buf *pem, struct errmsg *em);

@@ -22,7 +22,9 @@
 #include <string.h>
 
 /* RSA_SECRET_MAX: max bytes of a password to encrypt; more than common RSA keys can take */
-enum { BITS_MAX = 8192, PEM_TEXT_MAX = 65536, RSA_SECRET_MAX = 1024 };
+constexpr int BITS_MAX = 8192;
+constexpr int PEM_TEXT_MAX = 65536;
+constexpr int RSA_SECRET_MAX = 1024;
 
 struct auth_rsa {
     EVP_PKEY *key;

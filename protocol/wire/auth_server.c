@@ -36,7 +36,10 @@ enum state { RESPONSE, SWITCHED, FULL, DONE, FAILED };
 /* SALT_HEAD: bytes of the salt in the first part of the greeting. SSL_REQUEST: bytes of the packet
  * that starts TLS. ANSWER_MAX: max bytes of an answer to a switch. ASK_KEY: the byte with which a
  * client asks for our RSA key. */
-enum { SALT_HEAD = 8, SSL_REQUEST = 32, ANSWER_MAX = 64, ASK_KEY = 2 };
+constexpr int SALT_HEAD = 8;
+constexpr int SSL_REQUEST = 32;
+constexpr int ANSWER_MAX = 64;
+constexpr int ASK_KEY = 2;
 
 struct server_auth {
     struct server_auth_opts opts; /* with copies of its texts, and defaults filled in */

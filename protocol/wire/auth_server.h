@@ -39,9 +39,12 @@
 struct wire;
 struct server_auth;
 
-enum { SERVER_AUTH_MORE = 0, SERVER_AUTH_DONE = 1 };
+constexpr int SERVER_AUTH_MORE = 0;
+constexpr int SERVER_AUTH_DONE = 1;
 
-enum { AUTH_USER_MAX = 96, AUTH_DB_MAX = 256, AUTH_PROGRAM_MAX = 64 };
+constexpr int AUTH_USER_MAX = 96;
+constexpr int AUTH_DB_MAX = 256;
+constexpr int AUTH_PROGRAM_MAX = 64;
 
 /* server_auth_new copies the texts, and takes its own references to `tls` and `rsa`. */
 struct server_auth_opts {

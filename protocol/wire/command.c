@@ -32,7 +32,7 @@ int command_put(struct wire *w, enum command command)
  * prepared statement: a NULL bitmap, 01, the types and names, and the values. */
 static void skip_attributes(struct cur *c, uint64_t count)
 {
-    enum { SMALLEST = 3 }; /* min bytes of one attribute's type and name */
+    constexpr int SMALLEST = 3; /* min bytes of one attribute's type and name */
     struct cur typed = *c;
     cur_skip(&typed, (count + 7) / 8);
     if (count > cur_left(c) / SMALLEST || cur_u8(&typed) != 1) {
@@ -224,7 +224,7 @@ int command_put_binlog_dump(struct wire *w, const struct binlog_dump *d)
  * sequence number 0. Failure modes: E_MALFORMED for any other packet, and for an event without the
  * semi-sync bytes that were agreed on. */
 
-enum { EVENT_HEADER_MIN = 19 };
+constexpr int EVENT_HEADER_MIN = 19;
 
 static int parse_event(const struct packet *p, bool semisync, struct stream_packet *s,
                        struct errmsg *em)
@@ -248,7 +248,8 @@ static int parse_event(const struct packet *p, bool semisync, struct stream_pack
 
 int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s, struct errmsg *em)
 {
-    enum { END_MAX = 64 }; /* max bytes of an EOF packet, or of the OK packet that replaces it */
+    /* max bytes of an EOF packet, or of the OK packet that replaces it */
+    constexpr int END_MAX = 64;
     /* Clearing the whole message would take as long as all else that is done with a small event. */
     s->kind = STREAM_EVENT;
     s->event = nullptr;

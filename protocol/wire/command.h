@@ -77,16 +77,14 @@ int command_put_register_slave(struct wire *w, const struct register_slave *r);
 
 /* ---- COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID ---- */
 
-enum {
-    DUMP_NON_BLOCK = 0x0001, /* end the dump after the newest event */
-    /* The same bit has two meanings. MySQL: the replica understands HEARTBEAT_V2. MariaDB: it wants
-     * ANNOTATE_ROWS events. */
-    DUMP_HEARTBEAT_V2 = 0x0002,
-    DUMP_ANNOTATE_ROWS = 0x0002,
-    DUMP_SKIP_TAGGED = 0x0004, /* MySQL 8.3+: send no transactions with tagged GTIDs */
-};
+constexpr int DUMP_NON_BLOCK = 0x0001; /* end the dump after the newest event */
+/* The same bit has two meanings. MySQL: the replica understands HEARTBEAT_V2. MariaDB: it wants
+ * ANNOTATE_ROWS events. */
+constexpr int DUMP_HEARTBEAT_V2 = 0x0002;
+constexpr int DUMP_ANNOTATE_ROWS = 0x0002;
+constexpr int DUMP_SKIP_TAGGED = 0x0004; /* MySQL 8.3+: send no transactions with tagged GTIDs */
 
-enum { DUMP_FILE_MAX = 511 };
+constexpr int DUMP_FILE_MAX = 511;
 
 struct binlog_dump {
     bool by_gtid; /* the command is COM_BINLOG_DUMP_GTID */
@@ -107,7 +105,7 @@ int command_put_binlog_dump(struct wire *w, const struct binlog_dump *d);
 
 /* ---- the dump's stream, and semi-sync ---- */
 
-enum { SEMISYNC_MAGIC = 0xef };
+constexpr int SEMISYNC_MAGIC = 0xef;
 
 enum stream_kind { STREAM_EVENT, STREAM_END, STREAM_ERROR };
 

@@ -17,12 +17,10 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    /* max bytes that we put into one frame; limits the memory for compressing them */
-    PIECE = 1 << 20,
-    /* pieces with fewer bytes are not worth compressing (MySQL has the same limit) */
-    SHORT_BELOW = 50,
-};
+/* max bytes that we put into one frame; limits the memory for compressing them */
+constexpr int PIECE = 1 << 20;
+/* pieces with fewer bytes are not worth compressing (MySQL has the same limit) */
+constexpr int SHORT_BELOW = 50;
 
 struct compress {
     struct compress_choice choice;

@@ -23,12 +23,10 @@ enum compress_kind {
 #undef COMPRESS_KIND_ENUM
 };
 
-enum {
-    COMPRESS_HEAD = 7,             /* bytes of a frame's header */
-    COMPRESS_FRAME_MAX = 0xffffff, /* max bytes of a frame's content */
-    COMPRESS_ZSTD_LEVEL = 3,       /* compression level of zstd if none is given */
-    COMPRESS_ZSTD_LEVEL_MAX = 22
-};
+constexpr int COMPRESS_HEAD = 7;             /* bytes of a frame's header */
+constexpr int COMPRESS_FRAME_MAX = 0xffffff; /* max bytes of a frame's content */
+constexpr int COMPRESS_ZSTD_LEVEL = 3;       /* compression level of zstd if none is given */
+constexpr int COMPRESS_ZSTD_LEVEL_MAX = 22;
 
 struct compress_choice {
     enum compress_kind kind;

@@ -28,7 +28,8 @@ static inline struct cur packet_body(const struct packet *p)
 }
 
 /* max payload bytes of a fragment; bytes of the header before each fragment */
-enum { PACKET_FRAGMENT = 0xffffff, PACKET_HEADER = 4 };
+constexpr int PACKET_FRAGMENT = 0xffffff;
+constexpr int PACKET_HEADER = 4;
 
 /* Capability bits. A capability may only be used if both sides have it. */
 enum packet_cap : uint32_t {

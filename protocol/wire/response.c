@@ -9,7 +9,10 @@
 enum { FIRST, PREPARED, PREPARED_DEFINITIONS, COLUMNS, COLUMNS_END, ROWS, COMPLETE, INVALID };
 
 /* the first byte of a packet */
-enum { KIND_OK = 0x00, KIND_LOCAL_FILE = 0xfb, KIND_EOF = 0xfe, KIND_ERR = 0xff };
+constexpr int KIND_OK = 0x00;
+constexpr int KIND_LOCAL_FILE = 0xfb;
+constexpr int KIND_EOF = 0xfe;
+constexpr int KIND_ERR = 0xff;
 
 void response_begin(struct response *r, enum command command, uint32_t caps, uint16_t status)
 {
@@ -81,7 +84,7 @@ static int state_after_packet(struct response *r, struct cur *c, size_t length)
 /* Looks at the head of the current packet, if enough of it has arrived. */
 static void take_head(struct response *r)
 {
-    enum { BODY_MAX = RESPONSE_HEAD - PACKET_HEADER };
+    constexpr int BODY_MAX = RESPONSE_HEAD - PACKET_HEADER;
     struct cur c = cur_of(r->head, r->n_head);
     size_t length = cur_u24(&c), wanted = length < BODY_MAX ? length : BODY_MAX;
     uint8_t seq = cur_u8(&c);

@@ -7,10 +7,11 @@
 
 #include "protocol/wire/command.h"
 
-enum { RESPONSE_MORE = 0, RESPONSE_DONE = 1 };
+constexpr int RESPONSE_MORE = 0;
+constexpr int RESPONSE_DONE = 1;
 
 /* bytes of a packet that can contain the status flags, including the packet's header */
-enum { RESPONSE_HEAD = PACKET_HEADER + 1 + 9 + 9 + 2 };
+constexpr int RESPONSE_HEAD = PACKET_HEADER + 1 + 9 + 9 + 2;
 
 struct response {
     uint16_t status; /* the server's flags, from the last packet that had them */

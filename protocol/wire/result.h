@@ -17,7 +17,7 @@ struct wire;
 
 /* ---- writing: single packets ---- */
 
-enum { ERR_TEXT_MAX = 511 }; /* max bytes of an error text, as in MySQL */
+constexpr int ERR_TEXT_MAX = 511; /* max bytes of an error text, as in MySQL */
 
 struct ok_info {
     uint64_t affected;
@@ -95,8 +95,9 @@ int rowset_end_with(struct rowset *rs, uint16_t status, uint16_t warnings);
 
 /* ---- reading ---- */
 
-enum { RESULT_MORE = 0, RESULT_DONE = 1 };
-enum { RESULT_COLUMNS_MAX = 4096 };
+constexpr int RESULT_MORE = 0;
+constexpr int RESULT_DONE = 1;
+constexpr int RESULT_COLUMNS_MAX = 4096;
 
 /* The answer to one command. Call result_packet for each packet until it does not return
  * RESULT_MORE. The whole answer is kept in memory. It fails if the values need more than `max`

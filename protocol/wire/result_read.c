@@ -26,7 +26,7 @@ struct result_cell {
 };
 
 /* max bytes of an EOF packet; a longer packet that begins with 0xfe is a row */
-enum { EOF_MAX = 8 };
+constexpr int EOF_MAX = 8;
 
 void result_init(struct result *r, size_t max)
 {

@@ -10,7 +10,9 @@
 #include "protocol/base/cursor.h"
 
 /* in bytes */
-enum { SEAL_KEY = 32, SEAL_NONCE = 12, SEAL_TAG = 16 };
+constexpr int SEAL_KEY = 32;
+constexpr int SEAL_NONCE = 12;
+constexpr int SEAL_TAG = 16;
 
 struct seal_key {
     uint32_t id; /* identifies the key; 0: there is no key */
@@ -32,7 +34,7 @@ struct seal {
 void seal_key_derive(struct seal_key *key, const uint8_t secret[SEAL_KEY]);
 
 /* Derives a word that nobody can guess without the key, and that reveals nothing about it. */
-enum { SEAL_WORD_SIZE = 25 };
+constexpr int SEAL_WORD_SIZE = 25;
 void seal_derive_word(const struct seal_key *key, const char *purpose, char word[SEAL_WORD_SIZE]);
 
 /* Is the text unencrypted, or encrypted with one of these two keys? */

@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PREFIX = 4, DIGITS = 2 * SHA256_DIGEST_LENGTH };
+constexpr int PREFIX = 4;
+constexpr int DIGITS = 2 * SHA256_DIGEST_LENGTH;
 
 void server_key_fingerprint(const char *kind, const void *key, size_t n, char out[FINGERPRINT_SIZE])
 {

@@ -9,7 +9,7 @@
 #include <stddef.h>
 
 /* A fingerprint is "tls:" or "rsa:", and a SHA-256 in hexadecimal digits. */
-enum { FINGERPRINT_SIZE = 4 + 64 + 1 };
+constexpr int FINGERPRINT_SIZE = 4 + 64 + 1;
 #define FINGERPRINT_NO_TLS "tls:none" /* the client wanted TLS, and the server offered none */
 
 /* "": this key has not been seen. */

@@ -14,7 +14,8 @@
 #include <string.h>
 
 /* FLAG_HAS_COUNT: the number of parameters is sent even if the statement has none */
-enum { FLAG_HAS_COUNT = 8, PARAMETERS_MAX = 65535 };
+constexpr int FLAG_HAS_COUNT = 8;
+constexpr int PARAMETERS_MAX = 65535;
 
 int statement_id(const struct packet *p, uint32_t *id, struct errmsg *em)
 {

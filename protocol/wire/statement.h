@@ -16,7 +16,8 @@ struct wire;
 
 /* STATEMENT_LAST: this id means the statement that was prepared last. TYPE_UNSIGNED: this bit in
  * the type of a value marks it as unsigned. */
-enum { STATEMENT_LAST = 0xffffffffu, TYPE_UNSIGNED = 0x8000 };
+constexpr uint32_t STATEMENT_LAST = 0xffffffffu;
+constexpr int TYPE_UNSIGNED = 0x8000;
 
 /* The value of a parameter or of a query attribute. */
 struct statement_value {

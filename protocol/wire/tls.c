@@ -564,7 +564,7 @@ static int tls_check_result(struct tls *tls, int result, const char *what, struc
 
 static int tls_decrypt(struct tls *tls, struct buf *plain, struct errmsg *em)
 {
-    enum { RECORD = 16384 /* max content of a TLS record, in bytes */ };
+    constexpr int RECORD = 16384; /* max content of a TLS record, in bytes */
     for (;;) {
         uint8_t *to = buf_reserve(plain, RECORD);
         if (!to) {

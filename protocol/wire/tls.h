@@ -59,7 +59,7 @@ struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em)
 
 /* For peers that share a key and have no certificates; each side proves that it knows the key. Uses
  * TLS 1.3, with a new key exchange for each session. */
-enum { TLS_PSK_BYTES = 32 };
+constexpr int TLS_PSK_BYTES = 32;
 struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
 
 /* The same for members whose key may be in rotation. A client uses the first key, and a server
@@ -72,7 +72,7 @@ struct tls_ctx *tls_members_ctx(bool server, const struct tls_psk keys[2], struc
 
 /* A guest is a client with a key of its own, which the server looks up by the guest's name. As with
  * tls_psk_ctx, each side proves that it knows the key. tls_guest_ctx is for the guest. */
-enum { TLS_GUEST_NAME_SIZE = 32 };
+constexpr int TLS_GUEST_NAME_SIZE = 32;
 struct tls_ctx *tls_guest_ctx(const char *name, const uint8_t key[TLS_PSK_BYTES],
                               struct errmsg *em);
 /* Lets a new server session accept guests besides its usual peers. False: the name is unknown. */

@@ -24,7 +24,9 @@
 #include <string.h>
 
 /* NAME_MAX_LEN: max bytes of a certificate's subject */
-enum { DAYS_BEFORE = 1, DAYS_VALID = 3650, NAME_MAX_LEN = 64 };
+constexpr int DAYS_BEFORE = 1;
+constexpr int DAYS_VALID = 3650;
+constexpr int NAME_MAX_LEN = 64;
 
 static bool add_extension(X509 *cert, int nid, const char *value)
 {
@@ -144,7 +146,7 @@ int bio_no_passphrase(char *, int, int, void *)
  * operator can name the certificate's subject, dates, issuer and names. The refusal itself cannot
  * be changed here. */
 
-enum { LINE_MAX_BYTES = 400 };
+constexpr int LINE_MAX_BYTES = 400;
 
 /* Copies the content of a memory BIO as one line, and frees the BIO. */
 static void bio_take_line(BIO *bio, char *to, size_t size)

@@ -30,17 +30,15 @@
 #include <stdckdint.h>
 #include <string.h>
 
-enum {
-    KEEP = 1 << 20, /* an idle buffer with room for more bytes than this is freed */
-    /* bytes that `in` can have besides one packet of the maximum size: the packets after it, and
-     * what one more wire_feed or frame adds */
-    FEED_SLACK = 1 << 24,
-    /* Bytes; a smaller body is copied, because that is faster than giving the kernel one more
-     * separate range to write (three times as fast for events of 100 bytes). */
-    GATHER_MIN = 2 << 10,
-    /* max bytes of frames that wait to be decompressed */
-    PACKED_MAX = COMPRESS_HEAD + COMPRESS_FRAME_MAX + FEED_SLACK
-};
+constexpr int KEEP = 1 << 20; /* an idle buffer with room for more bytes than this is freed */
+/* bytes that `in` can have besides one packet of the maximum size: the packets after it, and
+ * what one more wire_feed or frame adds */
+constexpr int FEED_SLACK = 1 << 24;
+/* Bytes; a smaller body is copied, because that is faster than giving the kernel one more
+ * separate range to write (three times as fast for events of 100 bytes). */
+constexpr int GATHER_MIN = 2 << 10;
+/* max bytes of frames that wait to be decompressed */
+constexpr int PACKED_MAX = COMPRESS_HEAD + COMPRESS_FRAME_MAX + FEED_SLACK;
 
 struct wire {
     struct tls *tls;

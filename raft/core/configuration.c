@@ -11,7 +11,7 @@
 #include <limits.h>
 #include <string.h>
 
-enum { FORMAT = 1 };
+constexpr int FORMAT = 1;
 
 int configuration_add(struct raft_configuration *to, uint64_t id, const char *address, int role)
 {

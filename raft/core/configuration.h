@@ -9,10 +9,8 @@
 
 #include <raft.h>
 
-enum {
-    CONFIGURATION_MAX = 16,
-    CONFIGURATION_ADDRESS = 336 /* max bytes of "host:port/incarnation", with its NUL */
-};
+constexpr int CONFIGURATION_MAX = 16;
+constexpr int CONFIGURATION_ADDRESS = 336; /* max bytes of "host:port/incarnation", with its NUL */
 
 /* Adds a member. E_MALFORMED: id, role or address is invalid, or another member has the id or the
  * address, or there are too many. */

@@ -14,25 +14,25 @@ struct core;
 
 /* Number of libraft request structs that proposals use in turn. Fewer proposals than this may be in
  * flight. */
-enum { CORE_PROPOSALS = 32 };
+constexpr int CORE_PROPOSALS = 32;
 
 /* The most entries that libraft sends to a member before it hears that they are stored. A far
  * member can take no more than these in each round trip. */
-enum { CORE_WINDOW = 1024 };
+constexpr int CORE_WINDOW = 1024;
 
-enum {
-    /* Time between two heartbeats of the leader, and between two ticks. A tick lets libraft check
-     * its timers. */
-    HEARTBEAT_MS = 20,
-    CALM_MS = 300,        /* time between two heartbeats while there is nothing to commit */
-    CALM_TICK_MS = 100,   /* time between two ticks while nothing is written to the log */
-    CALM_AFTER_MS = 2000, /* CALM_MS and CALM_TICK_MS apply after this long without a new entry */
-    ELECTION_MS = 1000,   /* the election timeout, if members are near and their disks are fast */
-    ELECTION_MAX_MS = 10000,
-    /* libraft makes a standby a voter only if no round of its catching up takes longer than this */
-    CATCH_UP_MS = 20000,
-    OFFER_MS = 1000 /* least time between two offers of a snapshot to a member */
-};
+/* Time between two heartbeats of the leader, and between two ticks. A tick lets libraft check
+ * its timers. */
+constexpr int HEARTBEAT_MS = 20;
+constexpr int CALM_MS = 300;      /* time between two heartbeats while there is nothing to commit */
+constexpr int CALM_TICK_MS = 100; /* time between two ticks while nothing is written to the log */
+/* CALM_MS and CALM_TICK_MS apply after this long without a new entry */
+constexpr int CALM_AFTER_MS = 2000;
+/* the election timeout, if members are near and their disks are fast */
+constexpr int ELECTION_MS = 1000;
+constexpr int ELECTION_MAX_MS = 10000;
+/* libraft makes a standby a voter only if no round of its catching up takes longer than this */
+constexpr int CATCH_UP_MS = 20000;
+constexpr int OFFER_MS = 1000; /* least time between two offers of a snapshot to a member */
 
 struct core *core_new(void);
 void core_free(struct core *core);

@@ -9,7 +9,7 @@
 
 #define MARKER_MAGIC 0x31444e454c444448ull /* "HDDLEND1" */
 
-enum { MARKER_MAX = 128 /* bytes */ };
+constexpr int MARKER_MAX = 128; /* bytes */
 
 #define F(type, name) FIELD(type, struct end_marker, name)
 static const struct field marker_fields[] = {

@@ -16,7 +16,7 @@ struct ballot { /* a term, and the node that got our vote in it; id 0: none did 
     struct floor floor;
 };
 
-enum { UNSENT_MAX = 3 * WORKAROUND_PEERS };
+constexpr int UNSENT_MAX = 3 * WORKAROUND_PEERS;
 
 struct unsent { /* a message that waits until term and vote are stored */
     struct raft_message message;

@@ -14,7 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SAMPLE_MS = 500, PROBE_MS = 1000 };
+constexpr int SAMPLE_MS = 500;
+constexpr int PROBE_MS = 1000;
 
 void rio_count_writes(struct rio *rio, uint64_t took, uint64_t writes)
 {

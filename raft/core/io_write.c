@@ -91,7 +91,8 @@ void rio_tend_spares(struct rio *rio)
  * make the leader, which has the largest ones, look slow. */
 static uint64_t rio_count_as_writes(const struct item *items)
 {
-    enum { BYTES_OF_A_WRITE = 256 << 10, WRITES_OF_A_BALLOT = 2 };
+    constexpr int BYTES_OF_A_WRITE = 256 << 10;
+    constexpr int WRITES_OF_A_BALLOT = 2;
     uint64_t bytes = 0, ballots = 0, log = 0;
     for (const struct item *item = items; item; item = item->next) {
         ballots += item->kind == ITEM_BALLOT;
@@ -150,7 +151,7 @@ static void rio_write_batch(struct env_msg *msg)
  * Example: n3's disk writes 20 MB/s. The source writes 30 MB/s, which take 6 MB/s in the log. */
 static bool rio_files_are_behind(const struct rio *rio)
 {
-    enum { UNWRITTEN_MAX = 128 << 20 }; /* bytes */
+    constexpr int UNWRITTEN_MAX = 128 << 20; /* bytes */
     return rio->store && store_pending(rio->store) > UNWRITTEN_MAX;
 }
 

@@ -16,7 +16,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KNOWN_LOGS_VERSION = 1, SLOTS = 2, PATH_BYTES = 4096 };
+constexpr int KNOWN_LOGS_VERSION = 1;
+constexpr int SLOTS = 2;
+constexpr int PATH_BYTES = 4096;
 
 #define FILE_NAME "peers"
 #define KNOWN_LOGS_MAGIC 0x314d454d4c444448ull /* "HDDLMEM1" */

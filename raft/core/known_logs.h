@@ -13,7 +13,7 @@
 
 #include "protocol/base/env.h"
 
-enum { KNOWN_LOGS_MAX = 16 };
+constexpr int KNOWN_LOGS_MAX = 16;
 
 struct known_log {
     uint64_t id, incarnation;

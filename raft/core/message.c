@@ -18,7 +18,11 @@
 
 #define MESSAGE_MAGIC 0x4d504648u /* "HFPM" */
 
-enum { AT_LENGTH = 8, AT_BODY_SUM = 12, AT_HEAD_SUM = 16, ENTRY_ALIGN = 8, ENTRY_OVERHEAD = 16 };
+constexpr int AT_LENGTH = 8;
+constexpr int AT_BODY_SUM = 12;
+constexpr int AT_HEAD_SUM = 16;
+constexpr int ENTRY_ALIGN = 8;
+constexpr int ENTRY_OVERHEAD = 16;
 
 /* ---- frames ---- */
 
@@ -288,7 +292,8 @@ static const struct raft_kind *message_find_raft_kind(unsigned type, enum messag
 
 struct span message_append_put(struct buf *b, const struct raft_message *m, unsigned n_entries)
 {
-    enum { COPIED_MAX = 32 << 10 }; /* bytes; a write of its own would cost more than the copy */
+    /* bytes; a write of its own would cost more than the copy */
+    constexpr int COPIED_MAX = 32 << 10;
     const struct raft_entry *entries = m->append_entries.entries;
     struct span rest = {};
     size_t begin = b->len;

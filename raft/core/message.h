@@ -28,29 +28,28 @@
 #define HOLDFAST_FEATURE_LEVEL 4
 #endif
 
-enum { FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL };
+constexpr int FEATURE_LEVEL = HOLDFAST_FEATURE_LEVEL;
 /* The level of version 0.5, the oldest from which a cluster upgrades. */
-enum { LEVEL_OLDEST = 4 };
+constexpr int LEVEL_OLDEST = 4;
 /* Entries have had their present layouts since this level. Version 0.5 writes the first entries of
  * a new cluster at this level, and version 0.4 wrote them at the one below. */
-enum { LEVEL_PRESENT_LAYOUTS = 3 };
+constexpr int LEVEL_PRESENT_LAYOUTS = 3;
 
-enum {
-    /* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot
-     * be in one cluster with nodes of version 2. */
-    MESSAGE_VERSION = 2,
-    MESSAGE_HEAD = 24,
-    MESSAGE_MAX = 9 << 20, /* max bytes of a frame's body; one entry (ENTRY_MAX) always fits */
-    /* maximum bytes of entries in one message; a single entry may be larger */
-    MESSAGE_APPEND_MAX = 2 << 20,
-    MESSAGE_ENTRIES_MAX = 65536,
-    MESSAGE_LEVEL = FEATURE_LEVEL, /* feature level of this program */
-};
+/* Version 1 was used with libraft 0.15. Those nodes vote and commit by other rules, and cannot
+ * be in one cluster with nodes of version 2. */
+constexpr int MESSAGE_VERSION = 2;
+constexpr int MESSAGE_HEAD = 24;
+/* max bytes of a frame's body; one entry (ENTRY_MAX) always fits */
+constexpr int MESSAGE_MAX = 9 << 20;
+/* maximum bytes of entries in one message; a single entry may be larger */
+constexpr int MESSAGE_APPEND_MAX = 2 << 20;
+constexpr int MESSAGE_ENTRIES_MAX = 65536;
+constexpr int MESSAGE_LEVEL = FEATURE_LEVEL; /* feature level of this program */
 
 /* An incarnation identifies one data directory of a member. Its low 48 bits are a random number
  * that the directory chose at its first start. Its high 16 bits are a counter that the cluster
  * gives. */
-enum { INCARNATION_RANDOM_BITS = 48 };
+constexpr int INCARNATION_RANDOM_BITS = 48;
 #define INCARNATION_RANDOM(incarnation) ((incarnation) & ((1ull << INCARNATION_RANDOM_BITS) - 1))
 #define INCARNATION_COUNTER(incarnation) ((incarnation) >> INCARNATION_RANDOM_BITS)
 #define INCARNATION_COUNTER_MAX 0xffff
@@ -83,7 +82,8 @@ enum message_kind : uint16_t {
     MESSAGE_KINDS,    /* one more than the highest kind; not a kind itself */
 };
 
-enum { MESSAGE_MEMBERS_MAX = 16, MESSAGE_ADDRESS_SIZE = 300 };
+constexpr int MESSAGE_MEMBERS_MAX = 16;
+constexpr int MESSAGE_ADDRESS_SIZE = 300;
 
 struct message_hello {
     uint32_t level;
@@ -236,7 +236,7 @@ struct message_fetch {
     uint64_t offset;
     uint32_t n;
 };
-enum { MESSAGE_PIECE_MAX = 256 << 10 };
+constexpr int MESSAGE_PIECE_MAX = 256 << 10;
 /* HERE: the bytes follow. LATER: the member does not have these bytes yet, or could not read them.
  * GONE: it has no such manifest or file, or the file ends before these bytes. */
 enum piece : uint8_t { PIECE_HERE, PIECE_LATER, PIECE_GONE };

@@ -12,7 +12,9 @@
 
 #include <stdio.h>
 
-enum { SNAPSHOT_VERSION = 1, SNAPSHOT_HEAD = 16, PATH_BYTES = 4096 };
+constexpr int SNAPSHOT_VERSION = 1;
+constexpr int SNAPSHOT_HEAD = 16;
+constexpr int PATH_BYTES = 4096;
 
 #define SNAPSHOT_MAGIC 0x31504e534c4448ull
 

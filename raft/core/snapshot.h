@@ -11,7 +11,7 @@
 #include <raft.h>
 
 /* SNAPSHOT_MAX limits the whole file. */
-enum { SNAPSHOT_DATA_MAX = SNAPSHOT_MAX - (1 << 20) /* bytes of the manifest */ };
+constexpr int SNAPSHOT_DATA_MAX = SNAPSHOT_MAX - (1 << 20); /* bytes of the manifest */
 
 struct snapshot {
     uint64_t index;

@@ -18,7 +18,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { VOTE_VERSION = 1, FLOOR_VERSION = 2, SLOT_BYTES = 40, SLOTS = 2, PATH_BYTES = 4096 };
+constexpr int VOTE_VERSION = 1;
+constexpr int FLOOR_VERSION = 2;
+constexpr int SLOT_BYTES = 40;
+constexpr int SLOTS = 2;
+constexpr int PATH_BYTES = 4096;
 
 #define DURABLE (MUTATED(VOTE_NO_SYNC) ? 0 : ENV_DURABLE)
 #define VOTE_MAGIC 0x314554564f4c4448ull /* "HDLOVTE1" */

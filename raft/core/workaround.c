@@ -12,11 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    /* While this node fetches the files of a leader's snapshot, that leader hears at most one
-     * refusal of an append in this time. */
-    REFUSE_MS = 500
-};
+/* While this node fetches the files of a leader's snapshot, that leader hears at most one
+ * refusal of an append in this time. */
+constexpr int REFUSE_MS = 500;
 
 /* Puts our term into the refusal of a pre-vote whose term is older. libraft repeats the candidate's
  * own term there, so the candidate would never learn the newer one.

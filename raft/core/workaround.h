@@ -23,7 +23,8 @@
 
 #include <stdint.h>
 
-enum { WORKAROUND_PEERS = 16, WORKAROUND_ADDRESS = 320 };
+constexpr int WORKAROUND_PEERS = 16;
+constexpr int WORKAROUND_ADDRESS = 320;
 
 struct workaround_held {
     uint64_t id; /* id of the member whose answer is held back; 0: this struct is unused */

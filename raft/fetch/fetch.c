@@ -36,32 +36,32 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    WINDOW = 24, /* max pieces that are requested at a time */
-    TICK_MS = 50,
-    TIMEOUT_S = 20, /* after this long, a piece is requested again in any case */
-    /* Files that an earlier fetch left are deleted this long after the start, if no fetch has begun
-     * by then. */
-    LEFTOVER_S = 300,
-    AVOID_MS = 500, /* a member that failed to send a piece is not asked for this long */
-    /* after this long without progress, pieces are requested again, or a newer offer is taken */
-    STALL_S = 5,
-    RENEW_S = 10, /* a manifest of this age is replaced by a newer one when a file is complete */
-    /* If this node has less than this fraction of its newest file, it fetches the whole file. That
-     * is less work than writing the rest a second time, when it is appended. */
-    KEEP_DIVISOR = 8,
-    RATE_MEASURE_MS = 300,        /* measure the rate over at least this time */
-    RATE_MEASURE_BYTES = 8 << 20, /* measure the rate over at least this many bytes */
-    /* A longer gap between two pieces counts as this much: a member that does not answer says
-     * nothing about the rate. */
-    RATE_GAP_MS = 100,
-    RATE_VALID_FACTOR = 10, /* a measured rate is valid for 10x the time it took to measure */
-    RATE_VALID_MAX_S = 10,  /* a measured rate is never valid for longer than this */
-    /* the most pieces that are read or sent for other members at a time; further requests are
-     * ignored */
-    ANSWERS_MAX = 64,
-    ANSWER_RETRY_MS = 2,
-};
+constexpr int WINDOW = 24; /* max pieces that are requested at a time */
+constexpr int TICK_MS = 50;
+constexpr int TIMEOUT_S = 20; /* after this long, a piece is requested again in any case */
+/* Files that an earlier fetch left are deleted this long after the start, if no fetch has begun
+ * by then. */
+constexpr int LEFTOVER_S = 300;
+constexpr int AVOID_MS = 500; /* a member that failed to send a piece is not asked for this long */
+/* after this long without progress, pieces are requested again, or a newer offer is taken */
+constexpr int STALL_S = 5;
+/* a manifest of this age is replaced by a newer one when a file is complete */
+constexpr int RENEW_S = 10;
+/* If this node has less than this fraction of its newest file, it fetches the whole file. That
+ * is less work than writing the rest a second time, when it is appended. */
+constexpr int KEEP_DIVISOR = 8;
+constexpr int RATE_MEASURE_MS = 300;        /* measure the rate over at least this time */
+constexpr int RATE_MEASURE_BYTES = 8 << 20; /* measure the rate over at least this many bytes */
+/* A longer gap between two pieces counts as this much: a member that does not answer says
+ * nothing about the rate. */
+constexpr int RATE_GAP_MS = 100;
+/* a measured rate is valid for 10x the time it took to measure */
+constexpr int RATE_VALID_FACTOR = 10;
+constexpr int RATE_VALID_MAX_S = 10; /* a measured rate is never valid for longer than this */
+/* the most pieces that are read or sent for other members at a time; further requests are
+ * ignored */
+constexpr int ANSWERS_MAX = 64;
+constexpr int ANSWER_RETRY_MS = 2;
 
 enum phase {
     PHASE_IDLE,

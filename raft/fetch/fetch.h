@@ -17,7 +17,7 @@
 #include "raft/state/state.h"
 #include "storage/install.h"
 
-enum { FETCH_PEERS = 16 };
+constexpr int FETCH_PEERS = 16;
 
 struct fetch;
 

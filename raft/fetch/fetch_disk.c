@@ -21,12 +21,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    BLOCK = 1 << 20,       /* bytes that are read at a time */
-    SYNC_BYTES = 32 << 20, /* sync after this many bytes, so that little is left for the end */
-    /* read ahead for another member only if its requests are at most this many bytes apart */
-    STRIDE_MAX = 4 << 20
-};
+constexpr int BLOCK = 1 << 20; /* bytes that are read at a time */
+/* sync after this many bytes, so that little is left for the end */
+constexpr int SYNC_BYTES = 32 << 20;
+/* read ahead for another member only if its requests are at most this many bytes apart */
+constexpr int STRIDE_MAX = 4 << 20;
 
 struct fetch_disk {
     struct env *loop, *env;

@@ -16,10 +16,8 @@
 #include <stdatomic.h>
 #include <string.h>
 
-enum {
-    /* after indexing this many bytes, check whether the index is still wanted */
-    STEP = 1 << 20
-};
+/* after indexing this many bytes, check whether the index is still wanted */
+constexpr int STEP = 1 << 20;
 
 enum task_kind { TASK_BEGIN, TASK_THERE, TASK_END, TASK_DROP };
 

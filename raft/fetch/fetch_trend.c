@@ -6,11 +6,10 @@
 
 #include <string.h>
 
-enum {
-    PAUSE_S = 60,   /* after this long without a piece or a manifest, the averages begin anew */
-    MEASURE_S = 1,  /* a rate is known after this long */
-    HOPELESS_S = 10 /* the node has to lose ground for this long before it says so */
-};
+/* after this long without a piece or a manifest, the averages begin anew */
+constexpr int PAUSE_S = 60;
+constexpr int MEASURE_S = 1;   /* a rate is known after this long */
+constexpr int HOPELESS_S = 10; /* the node has to lose ground for this long before it says so */
 
 static uint64_t fetch_trend_bytes_after_end(const struct fetch_trend *t, const struct state *s)
 {

@@ -23,10 +23,8 @@
     "node %" PRIu64 " was empty and has formed a new cluster alone, but it is a member of cluster %s (says node %" PRIu64 "): empty its data directory, put join = instead of initial_cluster into its configuration, and on any other member run: holdfast member replace %" PRIu64
 /* clang-format on */
 
-enum {
-    CLAIM_S = 10,  /* a node that has asked to join counts as present for this long */
-    REMEMBER_S = 5 /* time between two writes of how far the other members' logs reach */
-};
+constexpr int CLAIM_S = 10;   /* a node that has asked to join counts as present for this long */
+constexpr int REMEMBER_S = 5; /* time between two writes of how far the other members' logs reach */
 
 /* A request to join from an empty node. The operator has planned a new data directory for the
  * member with this id. */

@@ -15,10 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    ASK_MS = 300,       /* time between two requests to join, until the node is accepted */
-    ASK_AGAIN_MS = 3000 /* time between two requests of an accepted node that has no log yet */
-};
+constexpr int ASK_MS = 300; /* time between two requests to join, until the node is accepted */
+/* time between two requests of an accepted node that has no log yet */
+constexpr int ASK_AGAIN_MS = 3000;
 
 struct joining {
     struct cluster *cluster;

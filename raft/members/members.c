@@ -29,9 +29,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    LOOK_MS = 100 /* time between two checks whether the next step of a plan can begin */
-};
+constexpr int LOOK_MS = 100; /* time between two checks whether the next step of a plan can begin */
 
 struct members {
     struct cluster *cluster;

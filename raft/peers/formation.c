@@ -21,7 +21,8 @@
 
 #define FORMATION_MAGIC 0x31534c434c444c48ull /* "HLDLCLS1" */
 
-enum { FILE_MAX = 64 << 10, PATH_BYTES = 4096 };
+constexpr int FILE_MAX = 64 << 10;
+constexpr int PATH_BYTES = 4096;
 
 /* The version of the file depends on the phase. Phases that were added later have a higher version,
  * so that older programs refuse the file. */

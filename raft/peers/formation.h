@@ -36,11 +36,9 @@
 #include "protocol/binlog/gtid.h"
 #include "raft/core/message.h"
 
-enum {
-    FORMATION_MEMBERS_MAX = 16,
-    FORMATION_ADDRESS = MESSAGE_ADDRESS_SIZE,
-    FORMATION_REASON = 512
-};
+constexpr int FORMATION_MEMBERS_MAX = 16;
+constexpr int FORMATION_ADDRESS = MESSAGE_ADDRESS_SIZE;
+constexpr int FORMATION_REASON = 512;
 
 enum formation_phase : uint8_t {
     FORMATION_EMPTY = 1,

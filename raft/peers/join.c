@@ -12,12 +12,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    ATTEMPT_S = 2, /* time limit for one attempt */
-    LOG_S = 60,    /* min time before the same reason for a failed attempt is logged again */
-    INPUT_MAX = 64 << 10,
-    WIRE_MAX = 1 << 20
-};
+constexpr int ATTEMPT_S = 2; /* time limit for one attempt */
+constexpr int LOG_S = 60; /* min time before the same reason for a failed attempt is logged again */
+constexpr int INPUT_MAX = 64 << 10;
+constexpr int WIRE_MAX = 1 << 20;
 
 struct join {
     struct join_options options; /* a copy; the texts of its addresses are in `addresses` below */

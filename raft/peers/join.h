@@ -12,7 +12,7 @@
 #include "protocol/wire/tls.h"
 #include "raft/core/message.h"
 
-enum { JOIN_ADDRESSES_MAX = 32 };
+constexpr int JOIN_ADDRESSES_MAX = 32;
 
 struct join;
 

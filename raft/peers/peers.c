@@ -23,23 +23,25 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    CONNECT_S = 1,   /* time limit for each round trip until an outgoing connection is up */
-    HELLO_S = 1,     /* time limit for the hello on a connection from an unknown address */
-    NEIGHBOUR_S = 5, /* time limit for the hello on a connection from a member's address */
-    HOLDER_S = 10,   /* time limit for the answer to the holder of a token */
-    SILENCE_S = 3,   /* time limit for the answer to a report */
-    /* Max incoming connections that have not said hello yet. Those from members' addresses and
-     * those from other addresses are counted separately. */
-    STRANGERS_MAX = 32,
-    STRANGER_LOG_S = 10, /* at most one connection from a non-member is logged in this time */
-    PAUSE_MIN_MS = 20, /* pause after the first failure to connect; doubles with each further one */
-    PAUSE_MAX_MS = 500, /* longest pause between two attempts to connect */
-    INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10),
-    OUTPUT_MAX = 64 << 20,
-    LONG_FRAME_MS = 200, /* while a frame takes longer to arrive, the owner is told so this often */
-    BUSY_BYTES = 256 << 10, /* behind this much data, a report measures the queue */
-};
+constexpr int CONNECT_S = 1; /* time limit for each round trip until an outgoing connection is up */
+constexpr int HELLO_S = 1;   /* time limit for the hello on a connection from an unknown address */
+/* time limit for the hello on a connection from a member's address */
+constexpr int NEIGHBOUR_S = 5;
+constexpr int HOLDER_S = 10; /* time limit for the answer to the holder of a token */
+constexpr int SILENCE_S = 3; /* time limit for the answer to a report */
+/* Max incoming connections that have not said hello yet. Those from members' addresses and
+ * those from other addresses are counted separately. */
+constexpr int STRANGERS_MAX = 32;
+/* at most one connection from a non-member is logged in this time */
+constexpr int STRANGER_LOG_S = 10;
+/* pause after the first failure to connect; doubles with each further one */
+constexpr int PAUSE_MIN_MS = 20;
+constexpr int PAUSE_MAX_MS = 500; /* longest pause between two attempts to connect */
+constexpr int INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10);
+constexpr int OUTPUT_MAX = 64 << 20;
+/* while a frame takes longer to arrive, the owner is told so this often */
+constexpr int LONG_FRAME_MS = 200;
+constexpr int BUSY_BYTES = 256 << 10; /* behind this much data, a report measures the queue */
 
 struct conn {
     struct peers *peers;

@@ -13,11 +13,9 @@
 #include "protocol/wire/tls.h"
 #include "raft/core/message.h"
 
-enum {
-    PEERS_MAX = 16,
-    /* bytes in flight to one peer; beyond this, callers send nothing more */
-    PEERS_PENDING_MAX = 4 << 20,
-};
+constexpr int PEERS_MAX = 16;
+/* bytes in flight to one peer; beyond this, callers send nothing more */
+constexpr int PEERS_PENDING_MAX = 4 << 20;
 
 struct peers;
 

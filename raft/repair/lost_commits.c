@@ -21,11 +21,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    /* A source that is alive sends lost transactions again. The alarm waits this many seconds. */
-    REFETCH_S = 5,
-    REPORT_S = 3 /* a node that has to stop first reports the reason for this long */
-};
+/* A source that is alive sends lost transactions again. The alarm waits this many seconds. */
+constexpr int REFETCH_S = 5;
+constexpr int REPORT_S = 3; /* a node that has to stop first reports the reason for this long */
 
 struct losses {
     struct salvaged *salvaged;

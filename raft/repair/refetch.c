@@ -13,7 +13,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { ANSWER_S = 5 /* longest wait for a piece */, PAUSE_MAX_S = 64 };
+constexpr int ANSWER_S = 5; /* longest wait for a piece */
+constexpr int PAUSE_MAX_S = 64;
 
 #define FIRST_TICKET (UINT64_C(1) << 63) /* raft/fetch/fetch.c has the lower ones */
 

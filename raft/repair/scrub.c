@@ -21,13 +21,11 @@
 
 #include <string.h>
 
-enum {
-    FIRST_PASS_S = 60,
-    LOG_INTERVAL_S = 600,
-    /* From one read of REPAIR_PIECE bytes to the next: 16 to 256 MiB/s. Each wakes the loop. */
-    PIECE_MAX_US = 16000,
-    PIECE_MIN_US = 1000
-};
+constexpr int FIRST_PASS_S = 60;
+constexpr int LOG_INTERVAL_S = 600;
+/* From one read of REPAIR_PIECE bytes to the next: 16 to 256 MiB/s. Each wakes the loop. */
+constexpr int PIECE_MAX_US = 16000;
+constexpr int PIECE_MIN_US = 1000;
 
 struct pass {
     bool running, is_first;

@@ -13,7 +13,7 @@ const char *const AUDIT_ORIGIN_NAMES[AUDIT_ORIGINS] = {"account", "admin", "job"
 enum audit_part { PART_ADMINS, PART_ACCOUNTS, PART_JOBS, PART_READS };
 
 /* Accounts are counted in this many groups. Those of one group share their part of the trail. */
-enum { GROUPS = 1024 };
+constexpr int GROUPS = 1024;
 
 /* The loop applies each note, so a search must not have to read the notes themselves. */
 struct audit_item {

@@ -26,7 +26,8 @@ enum audit_origin : uint8_t {
 
 extern const char *const AUDIT_KIND_NAMES[AUDIT_KINDS], *const AUDIT_ORIGIN_NAMES[AUDIT_ORIGINS];
 
-enum { AUDIT_ADDRESS_SIZE = 64, AUDIT_SYSTEM_USER_SIZE = 33 };
+constexpr int AUDIT_ADDRESS_SIZE = 64;
+constexpr int AUDIT_SYSTEM_USER_SIZE = 33;
 
 struct audit_author {
     enum audit_origin origin;

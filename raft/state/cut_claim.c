@@ -8,7 +8,7 @@
 #include <string.h>
 
 /* A tail has at most one transaction for each session. */
-enum { TAIL_MAX = 1 << 20 };
+constexpr int TAIL_MAX = 1 << 20;
 
 static bool cut_names_uuid(const struct gtid_set *cut, const char *uuid)
 {

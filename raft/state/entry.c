@@ -16,32 +16,28 @@
 
 /* Flags of an account: what is stored instead of the two password verifiers, or in addition to them
  * (struct account_secret in protocol/wire/auth_hash.h). */
-enum {
-    SECRET_EMPTY = 1,
-    SECRET_COLD = 2,
-    SECRET_NATIVE_ONLY = 4,
-    SECRET_SHA2_ONLY = 8,
-    SECRET_STORED = 16,
-    ACCOUNT_MORE = 32,
-    SECRET_SEALED = 64,
-    ACCOUNT_RELAY = 128
-};
+constexpr int SECRET_EMPTY = 1;
+constexpr int SECRET_COLD = 2;
+constexpr int SECRET_NATIVE_ONLY = 4;
+constexpr int SECRET_SHA2_ONLY = 8;
+constexpr int SECRET_STORED = 16;
+constexpr int ACCOUNT_MORE = 32;
+constexpr int SECRET_SEALED = 64;
+constexpr int ACCOUNT_RELAY = 128;
 
 /* With ACCOUNT_MORE, host, plugin and these flags follow. Without it the account is valid from
  * every host and for both plugins. */
-enum {
-    ACCOUNT_LOCKED = 1,
-    ACCOUNT_TLS = 2,
-    ACCOUNT_LIMITED = 4,
-    ACCOUNT_TABLES = 8,
-    ACCOUNT_UNPACK = 16,
-    ACCOUNT_HOLD = 32,
-    ACCOUNT_OMITS_ROWS = 64,
-    ACCOUNT_OMITS_OTHERS = 128,
-    ACCOUNT_BITS = 255
-};
+constexpr int ACCOUNT_LOCKED = 1;
+constexpr int ACCOUNT_TLS = 2;
+constexpr int ACCOUNT_LIMITED = 4;
+constexpr int ACCOUNT_TABLES = 8;
+constexpr int ACCOUNT_UNPACK = 16;
+constexpr int ACCOUNT_HOLD = 32;
+constexpr int ACCOUNT_OMITS_ROWS = 64;
+constexpr int ACCOUNT_OMITS_OTHERS = 128;
+constexpr int ACCOUNT_BITS = 255;
 
-enum { LZ4_RATIO_MAX = 255 }; /* lz4 makes data at most this many times smaller */
+constexpr int LZ4_RATIO_MAX = 255; /* lz4 makes data at most this many times smaller */
 
 /* How a transaction's GTID is stored in the list of an EVENTS entry. FOLLOWING: it is the GTID of
  * the transaction before, with the next number. */
@@ -382,13 +378,11 @@ bool entry_txn_next(struct cur *txns, struct store_txn *last)
     return true;
 }
 
-enum {
-    SOURCE_RUNNING = 1,
-    SOURCE_PUBLIC_KEY = 2,
-    SOURCE_SEALED = 4,
-    SOURCE_NO_ACKS = 8,
-    SOURCE_ACKS_WHILE_AWAITED = 16
-};
+constexpr int SOURCE_RUNNING = 1;
+constexpr int SOURCE_PUBLIC_KEY = 2;
+constexpr int SOURCE_SEALED = 4;
+constexpr int SOURCE_NO_ACKS = 8;
+constexpr int SOURCE_ACKS_WHILE_AWAITED = 16;
 
 void entry_source_put(struct buf *b, const struct source_settings *s)
 {
@@ -716,7 +710,7 @@ int entry_read_member(struct cur *body, struct entry_member *m)
  * of the entry. */
 static bool entry_events_may_shrink(const struct entry_events *e)
 {
-    enum { SAMPLE = 16 << 10 };
+    constexpr int SAMPLE = 16 << 10;
     char to[SAMPLE - SAMPLE / 8];
     if (e->n < 8 * SAMPLE) {
         return true;

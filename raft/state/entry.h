@@ -19,13 +19,11 @@
 #include "protocol/wire/auth_hash.h"
 #include "storage/store.h"
 
-enum {
-    ENTRY_HEAD = 32,
-    /* under load, an entry is filled with about this many bytes of events */
-    ENTRY_EVENTS_TARGET = 1 << 20,
-    ENTRY_MAX = 7 << 20,  /* maximum bytes of a whole entry; less than WAL_WRITE_MAX */
-    FILE_NAME_SIZE = 256, /* bytes of a file name, with its NUL */
-};
+constexpr int ENTRY_HEAD = 32;
+/* under load, an entry is filled with about this many bytes of events */
+constexpr int ENTRY_EVENTS_TARGET = 1 << 20;
+constexpr int ENTRY_MAX = 7 << 20;  /* maximum bytes of a whole entry; less than WAL_WRITE_MAX */
+constexpr int FILE_NAME_SIZE = 256; /* bytes of a file name, with its NUL */
 
 enum entry_kind : uint8_t {
     /* each leader's first entry; cuts an unfinished transaction from the end of the newest file */
@@ -98,7 +96,7 @@ struct entry_events {
     size_t how_at; /* offset in the entry of the byte that says how the events are stored */
 };
 
-enum { SOURCE_PASSWORD_SIZE = 128 };
+constexpr int SOURCE_PASSWORD_SIZE = 128;
 
 struct source_settings {
     char host[256];
@@ -124,9 +122,14 @@ struct source_settings {
 int source_password(const struct source_settings *s, const struct seal_key *key,
                     char password[SOURCE_PASSWORD_SIZE], struct errmsg *em);
 
-enum { ROLE_REPLICA = 1, ROLE_MONITOR = 2, ROLE_ADMIN = 4, ROLE_GATE = 8, ROLE_BACKUP = 16 };
+constexpr int ROLE_REPLICA = 1;
+constexpr int ROLE_MONITOR = 2;
+constexpr int ROLE_ADMIN = 4;
+constexpr int ROLE_GATE = 8;
+constexpr int ROLE_BACKUP = 16;
 
-enum { USER_NAME_SIZE = 97, USER_HOST_SIZE = 96 };
+constexpr int USER_NAME_SIZE = 97;
+constexpr int USER_HOST_SIZE = 96;
 
 /* The last transaction that the dumps of an account get: see node/serve/dump_limit.c. */
 struct account_limit {
@@ -231,7 +234,7 @@ enum alarm_kind : uint8_t {
 };
 
 #define ALARM_ONE_MORE(name, number, text) +1
-enum { ALARM_KINDS_END = 1 ALARM_KINDS(ALARM_ONE_MORE) }; /* the first number without a kind */
+constexpr int ALARM_KINDS_END = 1 ALARM_KINDS(ALARM_ONE_MORE); /* the first number without a kind */
 #undef ALARM_ONE_MORE
 
 const char *alarm_kind_text(enum alarm_kind kind);
@@ -267,7 +270,7 @@ struct entry_alarm {
     struct alarm alarm; /* END and ACKNOWLEDGE: alarm.id says which alarm */
 };
 
-enum { MEMBER_ADDRESS_SIZE = 300 }; /* max bytes of "host:port", with its NUL */
+constexpr int MEMBER_ADDRESS_SIZE = 300; /* max bytes of "host:port", with its NUL */
 
 /* The role that the operator wants a member to get. The leader carries out this plan step by step.
  */
@@ -322,7 +325,7 @@ void entry_put_reset(struct buf *b, const struct entry_reset *r);
 void entry_put_imported(struct buf *b, uint64_t era, const struct gtid_set *gtids);
 void entry_put_member(struct buf *b, const struct entry_member *m);
 
-enum { ENTRY_PACK_LEAST = 512 }; /* entries with fewer bytes of events are not compressed */
+constexpr int ENTRY_PACK_LEAST = 512; /* entries with fewer bytes of events are not compressed */
 
 /* Makes a copy of a complete EVENTS entry with compressed events, in the empty buffer `packed`.
  * False: it is another kind of entry, or less than an eighth would be saved. */

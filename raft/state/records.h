@@ -102,7 +102,7 @@ struct record_cut_rows {
     uint8_t bytes[CUT_PART_BYTES];
 };
 
-enum { EVENTS_PART_SIZE = 4096 };
+constexpr int EVENTS_PART_SIZE = 4096;
 
 /* Which scheduled events run on the source: see raft/state/schedule.h. */
 struct record_events {

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-enum { PART_BYTES = EVENTS_PART_SIZE - 1 };
+constexpr int PART_BYTES = EVENTS_PART_SIZE - 1;
 
 /* The parts are always appended together, so they are stored in their order. */
 static void schedule_put_parts(const struct state *s, struct buf *list)

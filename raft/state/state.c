@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { STATE_VERSION = 10 }; /* of the encoded state */
+constexpr int STATE_VERSION = 10; /* of the encoded state */
 
 struct state *state_new(void)
 {
@@ -1211,7 +1211,7 @@ int state_decode(struct cur *c, struct state **out)
 /* The newest file alone would agree again after the next rotation, but the GTIDs keep differing. */
 static uint32_t state_gtids_sum(const struct state *s)
 {
-    enum { TEXT_MAX = 1 << 20 }; /* bytes; the rest of a larger set is ignored */
+    constexpr int TEXT_MAX = 1 << 20; /* bytes; the rest of a larger set is ignored */
     LOCAL_BUF(text, TEXT_MAX);
     if (s->executed) {
         gtid_set_print(s->executed, &text);

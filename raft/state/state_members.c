@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-enum { RETIRED_MAX = 1 << 20 };
+constexpr int RETIRED_MAX = 1 << 20;
 
 void state_members_free(struct state_members *m)
 {

@@ -8,7 +8,7 @@
 
 #include "raft/state/entry.h"
 
-enum { MEMBER_PLANS_MAX = 16 };
+constexpr int MEMBER_PLANS_MAX = 16;
 
 struct member_plan {
     uint64_t id;

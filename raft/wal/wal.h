@@ -26,12 +26,15 @@
 
 #include "protocol/base/env.h"
 
-enum { WAL_SECTOR = 512, WAL_STAMP = 8, WAL_SECTOR_DATA = WAL_SECTOR - WAL_STAMP }; /* bytes */
-enum {
-    WAL_SEGMENT = 8 << 20,
-    WAL_WRITE_MAX = (WAL_SEGMENT - ENV_BLOCK) / WAL_SECTOR * WAL_SECTOR_DATA
-};
-enum { WAL_SPARES_MAX = 20, WAL_NAME_MAX = 32, WAL_PATH_MAX = 4096 };
+/* bytes */
+constexpr int WAL_SECTOR = 512;
+constexpr int WAL_STAMP = 8;
+constexpr int WAL_SECTOR_DATA = WAL_SECTOR - WAL_STAMP;
+constexpr int WAL_SEGMENT = 8 << 20;
+constexpr int WAL_WRITE_MAX = (WAL_SEGMENT - ENV_BLOCK) / WAL_SECTOR * WAL_SECTOR_DATA;
+constexpr int WAL_SPARES_MAX = 20;
+constexpr int WAL_NAME_MAX = 32;
+constexpr int WAL_PATH_MAX = 4096;
 
 struct wal;
 

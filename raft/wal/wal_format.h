@@ -7,20 +7,22 @@
 
 #include "protocol/base/cursor.h"
 
-enum {
-    WAL_VERSION = 2,
-    WAL_VERSION_UNSTAMPED = 1, /* only read; a log that version 0.4 began may still have one */
-    WAL_HEADER_BYTES = 36,     /* used bytes of a segment's header; the rest of block 0 is zero */
-    WAL_RECORD_HEAD = 56,      /* bytes of a record's header */
-    WAL_SPARES_READY = 4,      /* most spare files that are made ahead for a log that grows */
-    WAL_FILL_CHUNK = 1 << 20,
-    WAL_FILLER = 0xd3, /* every byte of a new file; failing disks do not produce this value */
-};
+constexpr int WAL_VERSION = 2;
+/* only read; a log that version 0.4 began may still have one */
+constexpr int WAL_VERSION_UNSTAMPED = 1;
+/* used bytes of a segment's header; the rest of block 0 is zero */
+constexpr int WAL_HEADER_BYTES = 36;
+constexpr int WAL_RECORD_HEAD = 56; /* bytes of a record's header */
+constexpr int WAL_SPARES_READY = 4; /* most spare files that are made ahead for a log that grows */
+constexpr int WAL_FILL_CHUNK = 1 << 20;
+/* every byte of a new file; failing disks do not produce this value */
+constexpr int WAL_FILLER = 0xd3;
 
 /* Record types in addition to raft's own (1 to 255). */
-enum { WAL_TYPE_TRUNCATE = 0x100, WAL_TYPE_RESET = 0x101 };
+constexpr int WAL_TYPE_TRUNCATE = 0x100;
+constexpr int WAL_TYPE_RESET = 0x101;
 
-enum { WAL_LAST_OF_WRITE = 1 }; /* flag of the last record of each write */
+constexpr int WAL_LAST_OF_WRITE = 1; /* flag of the last record of each write */
 
 #define WAL_SEGMENT_MAGIC 0x314c4157534c4448ull /* "HDLSWAL1" */
 #define WAL_RECORD_MAGIC 0x52574648u            /* "HFWR" */

@@ -23,10 +23,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    UNREADABLE = 0xee,  /* stands in for the bytes of a block that the disk cannot read */
-    UNREADABLE_MAX = 64 /* with more such blocks in one segment, the whole disk counts as failed */
-};
+constexpr int UNREADABLE = 0xee; /* stands in for the bytes of a block that the disk cannot read */
+/* with more such blocks in one segment, the whole disk counts as failed */
+constexpr int UNREADABLE_MAX = 64;
 
 struct wal_listing {
     uint64_t *epochs;

@@ -24,7 +24,9 @@
 #include <unistd.h>
 
 /* BLOCK: size of a block, bytes. BLOCKS: number of blocks in each file. */
-enum { BLOCK = 4096, BLOCKS = 1024, PEERS = 2 };
+constexpr int BLOCK = 4096;
+constexpr int BLOCKS = 1024;
+constexpr int PEERS = 2;
 
 static alignas(BLOCK) uint8_t block[BLOCK];
 

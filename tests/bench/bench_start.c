@@ -24,7 +24,9 @@
 
 #define UUID "3f3f3f3f-3f3f-3f3f-3f3f-3f3f3f3f3f3f"
 
-enum { FILLER = 800, HEAD_TYPES = 41 }; /* FILLER: bytes in each transaction */
+/* FILLER: bytes in each transaction */
+constexpr int FILLER = 800;
+constexpr int HEAD_TYPES = 41;
 
 static struct env *env;
 static struct store *store;

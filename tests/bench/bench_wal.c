@@ -27,13 +27,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    ENTRY = ENV_BLOCK / WAL_SECTOR * WAL_SECTOR_DATA - WAL_RECORD_HEAD,
-    PLAIN_BLOCKS = 4096,
-    KINDS = 3,
-    ROTATIONS = 12,
-    BIG_ENTRY = 256 << 10
-};
+constexpr int ENTRY = ENV_BLOCK / WAL_SECTOR * WAL_SECTOR_DATA - WAL_RECORD_HEAD;
+constexpr int PLAIN_BLOCKS = 4096;
+constexpr int KINDS = 3;
+constexpr int ROTATIONS = 12;
+constexpr int BIG_ENTRY = 256 << 10;
 
 static struct env *loop, *wal_env, *spare_env;
 static struct errmsg em;

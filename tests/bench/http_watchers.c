@@ -13,7 +13,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PAGES = 50, SCRAPERS = 20, CLIENTS = PAGES + SCRAPERS, PAGE_MS = 2000, SCRAPE_MS = 1000 };
+constexpr int PAGES = 50;
+constexpr int SCRAPERS = 20;
+constexpr int CLIENTS = PAGES + SCRAPERS;
+constexpr int PAGE_MS = 2000;
+constexpr int SCRAPE_MS = 1000;
 
 static long now_ms(void)
 {

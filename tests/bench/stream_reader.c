@@ -33,7 +33,8 @@
 #include <sys/wait.h>
 #include <time.h>
 
-enum { REPLICAS_MAX = 64, BLOCK = 256 << 10 };
+constexpr int REPLICAS_MAX = 64;
+constexpr int BLOCK = 256 << 10;
 
 static uint8_t block[4 * BLOCK];
 
@@ -209,7 +210,7 @@ static void await_text(int fd, const char *text)
 
 static int measure_lag(char **argv)
 {
-    enum { MOST = 100000 };
+    constexpr int MOST = 100000;
     static double ms[MOST];
     struct client_auth_opts opts = {
         .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
@@ -241,7 +242,7 @@ static int measure_lag(char **argv)
 
 static int hold_replicas(char **argv, bool tls)
 {
-    enum { QUIET_MS = 1000 };
+    constexpr int QUIET_MS = 1000;
     struct client_auth_opts opts = {
         .trust.rule = TRUST_PINNED, .user = argv[3], .password = argv[4]};
     size_t n = strtoul(argv[5], nullptr, 10);

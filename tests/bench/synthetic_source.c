@@ -34,15 +34,14 @@
 
 #define NS_PER_S INT64_C(1000000000)
 
-enum {
-    FILES_MAX = 100000,
-    CLIENTS_MAX = 1 << 20,
-    TIMED_US = 30000000,    /* a slower ACK counts as this slow in the percentiles */
-    GROUP_BYTES = 64 << 10, /* after so many bytes, a transaction asks for an ACK and is sent */
-    GROUP_NS = 200000,      /* at a high rate, transactions are sent in groups so far apart */
-    IDLE_NS = 10000000,     /* a dump looks for a new load this often */
-    HEARTBEAT_NS = 500000000
-};
+constexpr int FILES_MAX = 100000;
+constexpr int CLIENTS_MAX = 1 << 20;
+constexpr int TIMED_US = 30000000; /* a slower ACK counts as this slow in the percentiles */
+/* after so many bytes, a transaction asks for an ACK and is sent */
+constexpr int GROUP_BYTES = 64 << 10;
+constexpr int GROUP_NS = 200000;  /* at a high rate, transactions are sent in groups so far apart */
+constexpr int IDLE_NS = 10000000; /* a dump looks for a new load this often */
+constexpr int HEARTBEAT_NS = 500000000;
 
 /* Transactions are counted from 0. Each file has the same ones: a multiple of the sample's. */
 static struct {

@@ -34,7 +34,8 @@
 
 #define UUID "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 
-enum { PACKET = 16000000 /* bytes; a node takes no larger packet */, FRAGMENT = 0xffffff };
+constexpr int PACKET = 16000000; /* bytes; a node takes no larger packet */
+constexpr int FRAGMENT = 0xffffff;
 
 static const char *user, *password;
 static char **ports;
@@ -46,7 +47,7 @@ static _Atomic unsigned long made, struck; /* connections; attacks that could do
  * program waits up to PATIENCE_S longer for the first one. */
 static bool is_over(void)
 {
-    enum { PATIENCE_S = 30 };
+    constexpr int PATIENCE_S = 30;
     time_t now = time(nullptr);
     return now >= end && (struck || now >= end + PATIENCE_S);
 }
@@ -62,7 +63,7 @@ static int dial(size_t i)
  * The server speaks first, so only a deadline for its greeting reveals that. */
 static bool is_greeted(int fd)
 {
-    enum { GREETING_MS = 5000 };
+    constexpr int GREETING_MS = 5000;
     return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, GREETING_MS) > 0;
 }
 

@@ -12,22 +12,20 @@
 
 #define SAMPLE_UUID "ffffffff-0000-0000-0000-000000000001"
 
-enum {
-    SAMPLE_MAX = 256 << 20, /* bytes */
-    SAMPLE_SERVER_ID = 99,
-    SAMPLE_PARALLEL = 16, /* a replica may apply this many transactions at once */
-    /* offsets in an event's header, and in a GTID event */
-    AT_TYPE = 4,
-    AT_SERVER_ID = 5,
-    AT_SIZE = 9,
-    AT_END = 13,
-    AT_FLAGS = 17,
-    AT_UUID = EVENT_HEADER_SIZE + 1,
-    AT_GNO = AT_UUID + 16,
-    AT_LAST_COMMITTED = AT_GNO + 9,
-    AT_SEQUENCE = AT_LAST_COMMITTED + 8,
-    AT_COMMIT_TIME = AT_SEQUENCE + 8
-};
+constexpr int SAMPLE_MAX = 256 << 20; /* bytes */
+constexpr int SAMPLE_SERVER_ID = 99;
+constexpr int SAMPLE_PARALLEL = 16; /* a replica may apply this many transactions at once */
+/* offsets in an event's header, and in a GTID event */
+constexpr int AT_TYPE = 4;
+constexpr int AT_SERVER_ID = 5;
+constexpr int AT_SIZE = 9;
+constexpr int AT_END = 13;
+constexpr int AT_FLAGS = 17;
+constexpr int AT_UUID = EVENT_HEADER_SIZE + 1;
+constexpr int AT_GNO = AT_UUID + 16;
+constexpr int AT_LAST_COMMITTED = AT_GNO + 9;
+constexpr int AT_SEQUENCE = AT_LAST_COMMITTED + 8;
+constexpr int AT_COMMIT_TIME = AT_SEQUENCE + 8;
 
 struct sample {
     struct buf bytes;

@@ -8,7 +8,7 @@
 #include "tools/backup/archive/remote_impl.h"
 #include "tools/backup/archive/s3_url.h"
 
-enum { CONTENT_MAX = 4 << 20 }; /* bytes */
+constexpr int CONTENT_MAX = 4 << 20; /* bytes */
 
 static const struct cipher CIPHERS[] = {{{}, "", nullptr}, {{1}, "id", nullptr}};
 
@@ -100,7 +100,8 @@ static void fuzz_names(struct span bytes)
 
 /* ---- an archive in memory ---- */
 
-enum { FILES = 4, OBJECTS_MAX = 20 };
+constexpr int FILES = 4;
+constexpr int OBJECTS_MAX = 20;
 
 static const uint8_t BINLOG[] = "the bytes of each file";
 /* There is a gap after the second file, and the last one is open. */

@@ -15,11 +15,20 @@
 #include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { LOCAL = 1, NO_RSA = 2, NO_PASSWORD = 4, WITH_DB = 8, NO_TLS_CTX = 16, ATTRS = 32 };
+constexpr int LOCAL = 1;
+constexpr int NO_RSA = 2;
+constexpr int NO_PASSWORD = 4;
+constexpr int WITH_DB = 8;
+constexpr int NO_TLS_CTX = 16;
+constexpr int ATTRS = 32;
 
-enum { WITH_ZLIB = 64, WITH_ZSTD = 128 }; /* in the second byte, together with the TLS mode */
+/* in the second byte, together with the TLS mode */
+constexpr int WITH_ZLIB = 64;
+constexpr int WITH_ZSTD = 128;
 
-enum { STEPS_MAX = 32, PACKET_MAX = 1 << 16, SSL_REQUEST = 36 };
+constexpr int STEPS_MAX = 32;
+constexpr int PACKET_MAX = 1 << 16;
+constexpr int SSL_REQUEST = 36;
 
 #define USER "r3pl-us3r"
 #define PASSWORD "op3n-s3same-and-more"

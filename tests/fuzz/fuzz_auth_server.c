@@ -13,19 +13,20 @@
 #include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
-enum {
-    OFFER_TLS = 1,
-    REQUIRE_TLS = 2,
-    LOCAL = 4,
-    ADMIT_ROOT = 8,
-    MARIADB = 16,
-    NO_LOOKUP = 32,
-    NATIVE = 64
-};
+constexpr int OFFER_TLS = 1;
+constexpr int REQUIRE_TLS = 2;
+constexpr int LOCAL = 4;
+constexpr int ADMIT_ROOT = 8;
+constexpr int MARIADB = 16;
+constexpr int NO_LOOKUP = 32;
+constexpr int NATIVE = 64;
 
-enum { FULL = 64, NO_RSA = 128 }; /* in the second byte, together with the plugin */
+/* in the second byte, together with the plugin */
+constexpr int FULL = 64;
+constexpr int NO_RSA = 128;
 
-enum { STEPS_MAX = 32, PACKET_MAX = 1 << 16 };
+constexpr int STEPS_MAX = 32;
+constexpr int PACKET_MAX = 1 << 16;
 
 #define PASSWORD "op3n-s3same"
 

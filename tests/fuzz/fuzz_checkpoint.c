@@ -21,7 +21,10 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum { RIGHT_SUMS = 1, FITS = 2, WITH_FILE = 4, TORN = 8 };
+constexpr int RIGHT_SUMS = 1;
+constexpr int FITS = 2;
+constexpr int WITH_FILE = 4;
+constexpr int TORN = 8;
 
 /* ---- the list ---- */
 

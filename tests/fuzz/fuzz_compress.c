@@ -11,7 +11,11 @@
 #include "protocol/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { ZSTD = 1, SMALL = 2, STREAM_MAX = 4 << 20, PACKET_MAX = 1 << 20, CUTS = 4 };
+constexpr int ZSTD = 1;
+constexpr int SMALL = 2;
+constexpr int STREAM_MAX = 4 << 20;
+constexpr int PACKET_MAX = 1 << 20;
+constexpr int CUTS = 4;
 
 struct outcome {
     uint32_t digest;

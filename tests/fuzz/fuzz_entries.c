@@ -17,7 +17,8 @@
 #include "raft/state/state.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { STATE_MAX = 64 << 20, ENTRIES_MAX = 256 };
+constexpr int STATE_MAX = 64 << 20;
+constexpr int ENTRIES_MAX = 256;
 
 static bool pack_in_place(struct buf *entry)
 {

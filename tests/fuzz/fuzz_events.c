@@ -12,7 +12,11 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
 
-enum { FIX_CRC = 1, FIX_SIZE = 2, MARIADB = 4, SIZE_AT = 9, EVENTS_MAX = 512 };
+constexpr int FIX_CRC = 1;
+constexpr int FIX_SIZE = 2;
+constexpr int MARIADB = 4;
+constexpr int SIZE_AT = 9;
+constexpr int EVENTS_MAX = 512;
 
 static bool is_inside(const void *p, size_t len, const uint8_t *event, size_t n)
 {

@@ -31,7 +31,7 @@ static bool read_report(const uint8_t *data, size_t size, struct guard_report *r
 
 static struct barrier settle(struct barrier b, const struct barrier_facts *facts)
 {
-    enum { CHANGES_MAX = 8 };
+    constexpr int CHANGES_MAX = 8;
     for (int changes = 0;; changes++) {
         struct barrier next = decide_barrier(b, facts);
         (void)barrier_is_settled(b, facts);

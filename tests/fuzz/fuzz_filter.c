@@ -9,7 +9,11 @@
 #include "protocol/binlog/table_map.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { MARIADB = 1, UNPACKS = 2, KEEPS_SIZES = 4, ALL_TABLES = 8, WORK_MAX = 1 << 20 };
+constexpr int MARIADB = 1;
+constexpr int UNPACKS = 2;
+constexpr int KEEPS_SIZES = 4;
+constexpr int ALL_TABLES = 8;
+constexpr int WORK_MAX = 1 << 20;
 
 static void check_event(const struct event_format *format, const uint8_t *event, size_t n,
                         bool is_limited)

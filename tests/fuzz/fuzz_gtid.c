@@ -9,9 +9,11 @@
 #include "protocol/binlog/gtid.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { TEXT_MAX = 64 << 20 };
+constexpr int TEXT_MAX = 64 << 20;
 
-enum { MARIADB = 1, FIRST_BYTES = 2, SECOND_BYTES = 4 };
+constexpr int MARIADB = 1;
+constexpr int FIRST_BYTES = 2;
+constexpr int SECOND_BYTES = 4;
 
 static struct gtid_set *read_set(enum flavour flavour, bool bytes, const uint8_t *p, size_t n)
 {

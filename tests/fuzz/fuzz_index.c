@@ -14,7 +14,12 @@
 #include "storage/index.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { FIX_SUMS = 1, MARIADB = 2, EARLY = 4, TXNS_MAX = 200, PIECES = 4, HEADER = 24 };
+constexpr int FIX_SUMS = 1;
+constexpr int MARIADB = 2;
+constexpr int EARLY = 4;
+constexpr int TXNS_MAX = 200;
+constexpr int PIECES = 4;
+constexpr int HEADER = 24;
 
 #define NAME "b.000001"
 

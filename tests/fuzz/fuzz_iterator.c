@@ -19,18 +19,17 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum {
-    BY_GTID = 1,
-    MARIADB = 2,
-    FIX_CRC = 4,
-    TWO_FILES = 8,
-    NEW_ERA = 16,
-    INSIDE = 32,
-    FIRST = 64,
-    SECOND = 128
-};
+constexpr int BY_GTID = 1;
+constexpr int MARIADB = 2;
+constexpr int FIX_CRC = 4;
+constexpr int TWO_FILES = 8;
+constexpr int NEW_ERA = 16;
+constexpr int INSIDE = 32;
+constexpr int FIRST = 64;
+constexpr int SECOND = 128;
 
-enum { FILES_MAX = 2, STEPS_MAX = 1 << 16 };
+constexpr int FILES_MAX = 2;
+constexpr int STEPS_MAX = 1 << 16;
 
 struct given {
     unsigned flags;
@@ -135,7 +134,7 @@ static void note_closed(void *arg)
     *(bool *)arg = true;
 }
 
-enum { CUT_FROM = 25 };
+constexpr int CUT_FROM = 25;
 
 /* Joins the pieces of an event. NULL: the event is corrupt. */
 static uint8_t *join_pieces(struct iterator *iterator, const struct iterator_event *ev)

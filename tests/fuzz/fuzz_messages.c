@@ -8,7 +8,7 @@
 #include "raft/core/message.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { MOST = 16 << 20 }; /* bytes */
+constexpr int MOST = 16 << 20; /* bytes */
 
 static void check_raft_message(const struct raft_message *m)
 {

@@ -14,15 +14,19 @@
 #define PACKET_FRAGMENT PACKET_FRAGMENT_OF_A_NODE
 #include "protocol/wire/packet.h"
 #undef PACKET_FRAGMENT
-enum { PACKET_FRAGMENT = 1021 };
+constexpr int PACKET_FRAGMENT = 1021;
 #include "protocol/wire/wire.c"
 
 #include "protocol/base/crc.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { CHUNKS_MAX = 16, CUTS_MAX = 1024, STREAM_MAX = 256 << 10, PACKET_MAX = 128 << 10 };
+constexpr int CHUNKS_MAX = 16;
+constexpr int CUTS_MAX = 1024;
+constexpr int STREAM_MAX = 256 << 10;
+constexpr int PACKET_MAX = 128 << 10;
 
-enum { APART = 1, UNCHECKED = 2 };
+constexpr int APART = 1;
+constexpr int UNCHECKED = 2;
 
 struct script {
     unsigned flags;

@@ -9,7 +9,9 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/peer.h"
 
-enum { SMALL = 512, LARGE = 1 << 20, REWRITE_MAX = 64 };
+constexpr int SMALL = 512;
+constexpr int LARGE = 1 << 20;
+constexpr int REWRITE_MAX = 64;
 
 static void check_result_values(const struct result *r)
 {

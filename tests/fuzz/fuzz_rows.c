@@ -10,11 +10,10 @@
 #include "protocol/wire/packet.h"
 #include "tests/fuzz/fuzz.h"
 
-enum {
-    MARIADB = 1,
-    BYTES_MAX = 1 << 20,
-    JSON_GROWTH = 64 /* bytes of text for one of a document: 3 of them can point to a long number */
-};
+constexpr int MARIADB = 1;
+constexpr int BYTES_MAX = 1 << 20;
+/* bytes of text for one of a document: 3 of them can point to a long number */
+constexpr int JSON_GROWTH = 64;
 
 static void check_value(const struct table_map_column *column, const struct cell *cell)
 {
@@ -66,7 +65,9 @@ static void check_image(const struct table_map *map, struct cell *cells, struct 
 
 static void check_rows(const struct table_map *map, uint8_t type, struct cur body)
 {
-    enum { TYPE_AT = 4, SIZE_AT = 9, CELLS_MAX = 100000 };
+    constexpr int TYPE_AT = 4;
+    constexpr int SIZE_AT = 9;
+    constexpr int CELLS_MAX = 100000;
     LOCAL_BUF(unpacked, BYTES_MAX);
     struct event_format f;
     struct rows_event rows;

@@ -16,7 +16,9 @@
 #define SECRET \
     "a-secret-key-that-is-too-long-to-fit-into-the-code-or-the-region-of-an-error-response"
 
-enum { BODY_MAX = 4096, CHUNK_SIZE = 100 }; /* bytes */
+/* bytes */
+constexpr int BODY_MAX = 4096;
+constexpr int CHUNK_SIZE = 100;
 
 static struct {
     struct cur in;

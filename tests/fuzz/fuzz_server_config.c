@@ -9,7 +9,8 @@
 #include "tools/common/client/input.h"
 #include "tools/common/mysqld/server_config.h"
 
-enum { WORDS_MAX = 32, TEXT_MAX = 16 << 20 };
+constexpr int WORDS_MAX = 32;
+constexpr int TEXT_MAX = 16 << 20;
 
 static char *read_piece(const char *dir, const char *name)
 {

@@ -8,7 +8,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum { HEAD = 16 };
+constexpr int HEAD = 16;
 
 static void check_snapshot_round_trip(struct env *env, const struct snapshot *s)
 {

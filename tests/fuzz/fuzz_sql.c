@@ -14,7 +14,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum { STATEMENTS_MAX = 64 };
+constexpr int STATEMENTS_MAX = 64;
 
 #define SECRET "s3cr3t-w0rd"
 

@@ -8,7 +8,7 @@
 #include "protocol/wire/statement.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { VALUES_MAX = 8 };
+constexpr int VALUES_MAX = 8;
 
 static void try_values(const struct packet *p, uint32_t caps, struct statement_value *values,
                        size_t n)

@@ -6,7 +6,11 @@
 #include "protocol/binlog/table_map.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { MARIADB = 1, TABLE_MAP_HEAD = 8, SIZE_AT = 9, TYPE_AT = 4, UNPACKED_MAX = 1 << 16 };
+constexpr int MARIADB = 1;
+constexpr int TABLE_MAP_HEAD = 8;
+constexpr int SIZE_AT = 9;
+constexpr int TYPE_AT = 4;
+constexpr int UNPACKED_MAX = 1 << 16;
 
 static void check_columns(const struct event_format *f, const uint8_t *event, size_t n)
 {

@@ -8,8 +8,15 @@
 #include "tests/fuzz/fuzz.h"
 #include "tools/tap/decode.h"
 
-enum { HEX = 1, LOGS_IN = 2, IS_ADMITTED = 4, HAS_NEW_CAPS = 8 }; /* flags of the input */
-enum { FROM_SERVER = 1, AS_PACKET = 2, SEQ_SHIFT = 6 };           /* flags of a piece */
+/* flags of the input */
+constexpr int HEX = 1;
+constexpr int LOGS_IN = 2;
+constexpr int IS_ADMITTED = 4;
+constexpr int HAS_NEW_CAPS = 8;
+/* flags of a piece */
+constexpr int FROM_SERVER = 1;
+constexpr int AS_PACKET = 2;
+constexpr int SEQ_SHIFT = 6;
 
 #define PROOF "s3cr3t-w0rd"
 

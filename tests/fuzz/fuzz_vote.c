@@ -12,7 +12,8 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum { SLOT = 40, NUMBER_AT = 12 };
+constexpr int SLOT = 40;
+constexpr int NUMBER_AT = 12;
 
 static void fill_slot(struct cur *in, uint8_t *block, bool right)
 {

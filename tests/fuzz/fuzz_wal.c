@@ -17,11 +17,9 @@
 #include "tests/fuzz/memory_env.h"
 #include "tests/wal_open.h"
 
-enum {
-    STORED_MAX = 48 << 10, /* bytes; the rest of a segment is zero */
-    SEGMENTS_MAX = 3,
-    STEPS_MAX = 256
-};
+constexpr int STORED_MAX = 48 << 10; /* bytes; the rest of a segment is zero */
+constexpr int SEGMENTS_MAX = 3;
+constexpr int STEPS_MAX = 256;
 
 /* The index of entries begins with 1. No node ever reaches this number. */
 #define INDEX_MAX (UINT64_C(1) << 48)
@@ -29,17 +27,15 @@ enum {
 /* Flags of a step: the fields to which the input gives another value. NOT_LAST: the write goes on
  * with the next record. STAY: the next record is written as if this one did not exist; for a
  * segment: the input gives its size. */
-enum {
-    ODD_PREV = 1,
-    ODD_WRITE = 2,
-    ODD_INDEX = 4,
-    ODD_EPOCH = 8,
-    ODD_TYPE = 16,
-    NOT_LAST = 32,
-    STAY = 64,
-    BAD_CRC = 128,
-    STAMPED = NOT_LAST /* for a segment */
-};
+constexpr int ODD_PREV = 1;
+constexpr int ODD_WRITE = 2;
+constexpr int ODD_INDEX = 4;
+constexpr int ODD_EPOCH = 8;
+constexpr int ODD_TYPE = 16;
+constexpr int NOT_LAST = 32;
+constexpr int STAY = 64;
+constexpr int BAD_CRC = 128;
+constexpr int STAMPED = NOT_LAST; /* for a segment */
 
 struct layout {
     struct env *env;

@@ -10,9 +10,10 @@
 
 /* WAITING_MAX: maximum size of each buffer, bytes. FIRES_MAX: timers that fire in one call of
  * memory_pass. */
-enum { WAITING_MAX = 1 << 30, FIRES_MAX = 200 };
+constexpr int WAITING_MAX = 1 << 30;
+constexpr int FIRES_MAX = 200;
 /* One read delivers at most as many bytes as a read of the real event loop (LOOP_READ_BYTES). */
-enum { READ_MAX = 64 << 10 };
+constexpr int READ_MAX = 64 << 10;
 
 struct memory_timer {
     struct env_timer *timer;

@@ -15,14 +15,16 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/memory_env.h"
 
-enum { MARIADB = 1, LOCAL = 2, LOGGED_IN = 4, REPLICA = 8 }; /* the flags of an input */
-enum {
-    STEPS_MAX = 64,
-    QUEUE = 64 << 10,
-    ANSWERS = (1 << 20) + (1 << 16),
-    LARGE = 100 << 10,
-    TYPES = 35
-};
+/* the flags of an input */
+constexpr int MARIADB = 1;
+constexpr int LOCAL = 2;
+constexpr int LOGGED_IN = 4;
+constexpr int REPLICA = 8;
+constexpr int STEPS_MAX = 64;
+constexpr int QUEUE = 64 << 10;
+constexpr int ANSWERS = (1 << 20) + (1 << 16);
+constexpr int LARGE = 100 << 10;
+constexpr int TYPES = 35;
 
 static const char UUID[] = "85a05a83-e51f-11f1-a45c-02fc00000001";
 

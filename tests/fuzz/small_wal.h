@@ -17,6 +17,8 @@
 #undef WAL_WRITE_MAX
 #undef WAL_FILL_CHUNK
 
-enum { WAL_SEGMENT = 64 << 10, WAL_WRITE_MAX = 32 << 10, WAL_FILL_CHUNK = 16 << 10 };
+constexpr int WAL_SEGMENT = 64 << 10;
+constexpr int WAL_WRITE_MAX = 32 << 10;
+constexpr int WAL_FILL_CHUNK = 16 << 10;
 
 #endif

@@ -17,14 +17,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    RETRY_MS = 50,         /* pause before the next attempt */
-    SILENCE_S = 20,        /* wait this long for an answer */
-    RESULT_MOST = 1 << 20, /* maximum size of an answer, bytes */
-    /* the errors "the source is already being followed", of both flavours */
-    SOURCE_RUNS = 3021,
-    SOURCE_RUNS_MARIADB = 1198
-};
+constexpr int RETRY_MS = 50;         /* pause before the next attempt */
+constexpr int SILENCE_S = 20;        /* wait this long for an answer */
+constexpr int RESULT_MOST = 1 << 20; /* maximum size of an answer, bytes */
+/* the errors "the source is already being followed", of both flavours */
+constexpr int SOURCE_RUNS = 3021;
+constexpr int SOURCE_RUNS_MARIADB = 1198;
 
 struct admin_sim {
     const char *socket;

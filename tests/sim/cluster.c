@@ -37,14 +37,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    OPERATOR_SECONDS = 60, /* longest time until all of the operator's statements have succeeded */
-    LEADER_SECONDS = 20,   /* ... until the cluster has a leader again */
-    SETTLE_SECONDS = 120,  /* ... until all replicas have everything */
-    /* A callback makes all its file calls at once. If it ran when the disk was slowest, its thread
-     * may be busy for so long, although the disk is fast again. */
-    STALL_SECONDS = 250
-};
+/* longest time until all of the operator's statements have succeeded */
+constexpr int OPERATOR_SECONDS = 60;
+constexpr int LEADER_SECONDS = 20;  /* ... until the cluster has a leader again */
+constexpr int SETTLE_SECONDS = 120; /* ... until all replicas have everything */
+/* A callback makes all its file calls at once. If it ran when the disk was slowest, its thread
+ * may be busy for so long, although the disk is fast again. */
+constexpr int STALL_SECONDS = 250;
 
 /* ---- one run ---- */
 

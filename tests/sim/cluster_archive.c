@@ -17,7 +17,7 @@
 #define CACHE "/data/" CACHE_DIR
 #define WANTED CACHE "/" CACHE_WANTED_DIR
 
-enum { NAMES_MAX = 64 };
+constexpr int NAMES_MAX = 64;
 
 struct names {
     char *name[NAMES_MAX];

@@ -30,7 +30,8 @@
 
 /* IN_USE_OFFSET: place of the in-use bit in a binlog file. PENDING_MORE: maximum size of a message,
  * bytes. */
-enum { IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17, PENDING_MORE = 4 << 20 };
+constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17;
+constexpr int PENDING_MORE = 4 << 20;
 
 #define BINLOGS "/data/binlog/1/"
 /* ns; what arrives now was sent at least this long ago */

@@ -13,7 +13,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PATH_SIZE = 128, ELECTION_S = 15, REPAIR_S = 120 };
+constexpr int PATH_SIZE = 128;
+constexpr int ELECTION_S = 15;
+constexpr int REPAIR_S = 120;
 
 struct roles { /* numbers of the nodes */
     size_t leader, holder, third;
@@ -375,7 +377,7 @@ static bool has_alarm_about_watched(void *arg)
 
 static bool has_last_transaction(struct world *w, struct sim_host *host, const char *path)
 {
-    enum { COMPARED = 40 /* bytes at its end */ };
+    constexpr int COMPARED = 40; /* bytes at its end */
     const struct history_txn *last = &w->history->txns[w->history->n_txns - 1];
     const uint8_t *end = w->history->files[last->file]->bytes.data + last->end;
     LOCAL_BUF(b, 1 << 30);

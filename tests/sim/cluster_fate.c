@@ -20,16 +20,16 @@
 
 /* A killed leader is replaced quickly, because the others see its connections close. If the leader
  * just becomes silent, it takes 1000 to 2000 ms, and longer if one election is not enough. */
-enum {
-    ROLE_TRIES = 4, /* maximum number of orders that make a standby a voter again */
-    ROLE_S = 30,    /* longest wait after each order, s */
-    DEAD_MS = 600,  /* after this time a killed leader must have been replaced */
-    /* the same for a leader that was cut off; its last messages may arrive late */
-    SILENT_MS = 2400
-};
+constexpr int ROLE_TRIES = 4; /* maximum number of orders that make a standby a voter again */
+constexpr int ROLE_S = 30;    /* longest wait after each order, s */
+constexpr int DEAD_MS = 600;  /* after this time a killed leader must have been replaced */
+/* the same for a leader that was cut off; its last messages may arrive late */
+constexpr int SILENT_MS = 2400;
 /* FATES: number of cases in cluster_misfortune. TRANSFER_SECONDS: longest wait after each
  * request. */
-enum { FATES = 27, TRANSFER_SECONDS = 3, TRANSFER_TRIES = 5 };
+constexpr int FATES = 27;
+constexpr int TRANSFER_SECONDS = 3;
+constexpr int TRANSFER_TRIES = 5;
 
 enum sim_crash cluster_any_crash(struct world *w)
 {

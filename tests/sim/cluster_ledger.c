@@ -11,7 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NODES_MAX = 8, RAFT_COMMAND_TYPE = 1 };
+constexpr int NODES_MAX = 8;
+constexpr int RAFT_COMMAND_TYPE = 1;
 
 #define LOG_DIR "/data/raft"
 

@@ -38,16 +38,14 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    SOURCES = 3,
-    FOLLOWERS = 2,             /* replicas that read from the nodes during the whole run */
-    TEXT = 120,                /* bytes of a statement */
-    WALL_SECONDS = 1790000000, /* wall clock time in copied transactions */
-    LEADER_S = 30,             /* longest time until the cluster has a leader again */
-    SETTLE_S = 200,            /* ... until replicas and nodes have everything */
-    STALL_S = 300,             /* ... until a node is done with what it began on a slow disk */
-    IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17 /* place of the in-use bit in a binlog file */
-};
+constexpr int SOURCES = 3;
+constexpr int FOLLOWERS = 2; /* replicas that read from the nodes during the whole run */
+constexpr int TEXT = 120;    /* bytes of a statement */
+constexpr int WALL_SECONDS = 1790000000; /* wall clock time in copied transactions */
+constexpr int LEADER_S = 30;             /* longest time until the cluster has a leader again */
+constexpr int SETTLE_S = 200;            /* ... until replicas and nodes have everything */
+constexpr int STALL_S = 300; /* ... until a node is done with what it began on a slow disk */
+constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17; /* place of the in-use bit in a binlog file */
 
 /* the transactions that a replica expects */
 struct expectation {

@@ -24,7 +24,9 @@
 
 /* Seconds to wait: ASK_S: for an answer. PLANS_S: until all plans are carried out. REFUSED_S: until
  * a node with an old disk is refused. */
-enum { ASK_S = 3, PLANS_S = 240, REFUSED_S = 10 };
+constexpr int ASK_S = 3;
+constexpr int PLANS_S = 240;
+constexpr int REFUSED_S = 10;
 
 /* ---- after each event ---- */
 

@@ -17,14 +17,12 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum {
-    /* longest wait for the successor to become a voter, before the old machine comes back */
-    SETTLED_S = 10,
-    /* a start that began on the slowest disk takes this long, even if the disk is fast again */
-    STALL_S = 250,
-    /* in this time, the old machine must be told that it was replaced */
-    TOLD_S = 20
-};
+/* longest wait for the successor to become a voter, before the old machine comes back */
+constexpr int SETTLED_S = 10;
+/* a start that began on the slowest disk takes this long, even if the disk is fast again */
+constexpr int STALL_S = 250;
+/* in this time, the old machine must be told that it was replaced */
+constexpr int TOLD_S = 20;
 
 /* ---- the present state ---- */
 

@@ -11,7 +11,7 @@
 
 #include <inttypes.h>
 
-enum { TROUBLES_IN_A_RUN = 3 };
+constexpr int TROUBLES_IN_A_RUN = 3;
 
 static size_t leader_number(struct world *w)
 {
@@ -153,7 +153,8 @@ static void half_of_the_disks_hang(struct world *w)
 /* The worst case for flapping: the disk is slow on whichever node leads. */
 static void slowness_follows_the_leader(struct world *w)
 {
-    enum { SECONDS = 300, MOVES_OF_A_NODE = 5 };
+    constexpr int SECONDS = 300;
+    constexpr int MOVES_OF_A_NODE = 5;
     uint64_t term = leader_term(w);
     source_sim_options(w->source)->think_ns = 600 * ENV_MS;
     for (unsigned s = 0; s < SECONDS; s++) {

@@ -13,9 +13,11 @@
 
 #include "node/admin/config.h"
 
-enum { WORLD_NODES = 5, WORLD_REPLICAS = 3, WORLD_TERMS = 4096 };
+constexpr int WORLD_NODES = 5;
+constexpr int WORLD_REPLICAS = 3;
+constexpr int WORLD_TERMS = 4096;
 
-enum { WORLD_COMPRESSES_EVERY = 3 }; /* seeds */
+constexpr int WORLD_COMPRESSES_EVERY = 3; /* seeds */
 
 struct world_options {
     unsigned nodes;       /* 0: the seed decides */

@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-enum { NAME_SIZE = 256 }; /* bytes */
+constexpr int NAME_SIZE = 256; /* bytes */
 
 struct disk *disk_new(void)
 {

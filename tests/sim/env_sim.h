@@ -189,7 +189,7 @@ struct sim_fault {
     bool forever; /* all later calls fail too, also those of later processes */
 };
 
-enum { SIM_STRUCK_PATHS = 8 };
+constexpr int SIM_STRUCK_PATHS = 8;
 
 /* What the fault of a host has done so far. */
 struct sim_struck {

@@ -12,7 +12,8 @@
 
 #define CALL(what) (1u << SIM_##what)
 
-enum { PATHS_MAX = 512, DATA_DIRS = 6 };
+constexpr int PATHS_MAX = 512;
+constexpr int DATA_DIRS = 6;
 
 const struct fault_kind fault_kinds[] = {
     {"no_space", CALL(WRITE) | CALL(OPEN) | CALL(MKDIR), E_NOSPACE, true, true},

@@ -13,14 +13,12 @@
 #include <string.h>
 
 /* Event flags; the place of the flags in the header; sizes in bytes. */
-enum {
-    IN_USE = 1,
-    SUPPRESS_USE = 8,
-    IGNORABLE = 0x80,
-    FLAGS_OFFSET = 17,
-    GTID_POST_HEADER = 42,
-    ROWS_CHUNK = 8192
-};
+constexpr int IN_USE = 1;
+constexpr int SUPPRESS_USE = 8;
+constexpr int IGNORABLE = 0x80;
+constexpr int FLAGS_OFFSET = 17;
+constexpr int GTID_POST_HEADER = 42;
+constexpr int ROWS_CHUNK = 8192;
 
 /* Lengths of the post-headers, as in the format description. */
 static const uint8_t mysql_lengths[] = {
@@ -35,7 +33,7 @@ static const uint8_t mariadb_lengths[] = {
     0x00, 0x0a, 0x0a, 0x0a, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x0a, 0x0a, 0x0a};
 static const uint8_t mariadb_last[] = {0x04, 0x13, 0x04, 0x00, 0x0d, 0x08,
                                        0x08, 0x08, 0x0a, 0x0a, 0x0a};
-enum { MARIADB_LENGTHS = 171 };
+constexpr int MARIADB_LENGTHS = 171;
 
 /* ---- events ---- */
 

@@ -36,7 +36,10 @@
 #include <unistd.h>
 
 /* SWEEP_STRUCK: exit status of a process in which the fault has happened. */
-enum { SETTLE_SECONDS = 300, OPERATOR_SECONDS = 60, PURGE_SECONDS = 90, SWEEP_STRUCK = 3 };
+constexpr int SETTLE_SECONDS = 300;
+constexpr int OPERATOR_SECONDS = 60;
+constexpr int PURGE_SECONDS = 90;
+constexpr int SWEEP_STRUCK = 3;
 
 /* The ranges of the numbers of transactions and faults, and how often each fault happens, relative
  * to the others. */

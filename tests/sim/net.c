@@ -20,7 +20,7 @@
 #define IP_PREFIX "10.99.0."
 #define IP_NETWORK (10u << 24 | 99u << 16)
 
-enum { TRIES = 6 }; /* new attempts to connect: after 1, 3, 7, 15, 31 and 63 seconds */
+constexpr int TRIES = 6; /* new attempts to connect: after 1, 3, 7, 15, 31 and 63 seconds */
 
 /* ---- names ---- */
 

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* place of the in-use bit in a binlog file */
+constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17; /* place of the in-use bit in a binlog file */
 
 #define DATA_DIR "/data"
 

@@ -13,7 +13,7 @@ struct node_sim;
 
 #define NODE_SIM_SOCKET "/run/holdfast.sock"
 
-enum { NODE_SIM_PORT = 3307 };
+constexpr int NODE_SIM_PORT = 3307;
 
 struct node_sim *node_sim_new(struct sim_host *host, uint64_t id, uint64_t snapshot_bytes);
 void node_sim_free(struct node_sim *node); /* call it after sim_free */

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { PAGE_BYTES = 4096 };
+constexpr int PAGE_BYTES = 4096;
 
 struct page {
     size_t refs;

@@ -5,7 +5,8 @@
 #include "protocol/base/crc.h"
 #include "storage/index.h"
 
-enum { IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17 }; /* place of the in-use bit, which nodes clear */
+/* place of the in-use bit, which nodes clear */
+constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17;
 
 static void put_index(const struct history *h, size_t file, uint64_t era, struct span bytes,
                       struct buf *out)

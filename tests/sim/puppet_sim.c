@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FRAME_MOST = MESSAGE_HEAD + MESSAGE_MAX }; /* bytes */
+constexpr int FRAME_MOST = MESSAGE_HEAD + MESSAGE_MAX; /* bytes */
 
 struct puppet_order { /* posted to the puppet's env */
     struct env_msg msg;

@@ -10,7 +10,7 @@
 #include "raft/core/message.h"
 #include "tests/sim/env_sim.h"
 
-enum { PUPPET_CONNS = 256 };
+constexpr int PUPPET_CONNS = 256;
 
 /* How the puppet answers a hello, the first message on a connection. */
 enum puppet_manner {

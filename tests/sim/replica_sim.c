@@ -11,7 +11,8 @@
 #include <string.h>
 
 /* maximum sizes of a packet and of the answer to a question, bytes */
-enum { LARGEST_PACKET = 1 << 30, RESULT_MOST = 1 << 20 };
+constexpr int LARGEST_PACKET = 1 << 30;
+constexpr int RESULT_MOST = 1 << 20;
 
 bool replica_lives(const struct replica_run *run)
 {
@@ -20,14 +21,11 @@ bool replica_lives(const struct replica_run *run)
 
 /* ---- questions ---- */
 
-enum {
-    FOR_MYSQL = 1,
-    FOR_MARIADB = 2,
-    FOR_BOTH = 3,
-    FOR_GTID = 4,
-    FOR_POSITION = 8,
-    FOR_SEMI_SYNC = 16
-};
+constexpr int FOR_MYSQL = 1;
+constexpr int FOR_MARIADB = 2;
+constexpr int FOR_BOTH = 3;
+constexpr int FOR_GTID = 4;
+constexpr int FOR_SEMI_SYNC = 16;
 
 struct question {
     unsigned when;    /* FOR_ bits: the flavours, and further conditions that must all apply */
@@ -95,7 +93,7 @@ static const struct question questions[] = {
     {FOR_MARIADB | FOR_SEMI_SYNC, "SET @rpl_semi_sync_slave= 1", nullptr, 0},
 };
 
-enum { N_QUESTIONS = sizeof questions / sizeof questions[0] };
+constexpr int N_QUESTIONS = sizeof questions / sizeof questions[0];
 
 static bool replica_asks(const struct replica_run *run, const struct question *q)
 {

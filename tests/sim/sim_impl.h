@@ -12,7 +12,8 @@
 #include <setjmp.h>
 
 /* how many log lines are kept for sim_dump, and the size of each */
-enum { LOG_LINES = 600, LOG_LINE_BYTES = 400 };
+constexpr int LOG_LINES = 600;
+constexpr int LOG_LINE_BYTES = 400;
 
 /* The kind of event; it is a part of the hash. EV_SCRIPT is a call of sim_after. Those from
  * EV_CONNECT on belong to streams, see net.c and stream.c. */

@@ -8,7 +8,7 @@
 #include "protocol/wire/wire.h"
 #include "tests/sim/source_sim.h"
 
-enum { SOURCE_OUT_MOST = 256 << 10 }; /* maximum number of bytes that wait for a slow reader */
+constexpr int SOURCE_OUT_MOST = 256 << 10; /* maximum number of bytes that wait for a slow reader */
 
 enum session_state { SESSION_LOGIN, SESSION_COMMAND, SESSION_DUMP };
 

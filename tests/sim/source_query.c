@@ -16,7 +16,8 @@
 #include <string.h>
 
 /* maximum sizes of a packet and of a statement, bytes */
-enum { LARGEST_PACKET = 1 << 20, SQL_MOST = 4096 };
+constexpr int LARGEST_PACKET = 1 << 20;
+constexpr int SQL_MOST = 4096;
 
 /* ---- answers ---- */
 

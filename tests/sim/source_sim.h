@@ -21,7 +21,7 @@ struct source_sim;
 #define SOURCE_SIM_USER "repl"
 #define SOURCE_SIM_PASSWORD "secret of the source"
 
-enum { SOURCE_SIM_PORT = 3306 };
+constexpr int SOURCE_SIM_PORT = 3306;
 
 struct source_sim_options {
     enum flavour flavour;

@@ -19,14 +19,16 @@
 
 #define US 1000ull
 
-enum {
-    WINDOW = 256 << 10,   /* bytes that may be on their way to a stream, or wait there to be read */
-    SMALL_PACKET = 1400,  /* bytes; see sim_narrow */
-    CHUNK_MOST = 64 << 10 /* most bytes that a reader gets in one call */
-};
+/* bytes that may be on their way to a stream, or wait there to be read */
+constexpr int WINDOW = 256 << 10;
+constexpr int SMALL_PACKET = 1400;   /* bytes; see sim_narrow */
+constexpr int CHUNK_MOST = 64 << 10; /* most bytes that a reader gets in one call */
 
-enum { RETRANSMIT_MS = 200, DOUBLINGS_MAX = 9, SEND_BUFFER = 16 << 10 }; /* see sim_imitate_tcp */
-enum { SLICE_MS = 100 }; /* between two segments of a throttled stream */
+/* see sim_imitate_tcp */
+constexpr int RETRANSMIT_MS = 200;
+constexpr int DOUBLINGS_MAX = 9;
+constexpr int SEND_BUFFER = 16 << 10;
+constexpr int SLICE_MS = 100; /* between two segments of a throttled stream */
 
 /* ---- life ---- */
 

@@ -15,7 +15,8 @@
 #include <string.h>
 
 /* GHOST_SECONDS: maximum time in which ghosts must free everything */
-enum { MOST_HOSTS = 64, GHOST_SECONDS = 120 };
+constexpr int MOST_HOSTS = 64;
+constexpr int GHOST_SECONDS = 120;
 
 /* ---- the world ---- */
 

@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SAMPLES_MAX = 64, FIELDS = 7 };
+constexpr int SAMPLES_MAX = 64;
+constexpr int FIELDS = 7;
 
 static struct sample all[SAMPLES_MAX];
 static size_t all_count;

@@ -21,11 +21,9 @@
     "commits are waiting, because the cluster has not confirmed that it holds them. Neither KILL nor disabling semi-sync ends this wait. " \
     "Run holdfast status. If the nodes are permanently lost, run on this host: holdfast gate override --writable"
 
-enum {
-    FIRST_LINE_MS = 5000, /* of a wait, before the error log mentions it */
-    NEXT_LINE_MS = 60000,
-    SHUTDOWN_MS = 3000 /* a group waits this long during a shutdown */
-};
+constexpr int FIRST_LINE_MS = 5000; /* of a wait, before the error log mentions it */
+constexpr int NEXT_LINE_MS = 60000;
+constexpr int SHUTDOWN_MS = 3000; /* a group waits this long during a shutdown */
 
 struct page *_Atomic barrier_page;
 static _Atomic uint64_t

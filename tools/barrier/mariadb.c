@@ -44,7 +44,7 @@ OF_SERVER volatile bool abort_loop;
 /* This model needs no allocation, which might lock a mutex. */
 #define OF_THREAD static thread_local __attribute__((tls_model("initial-exec")))
 
-enum { IN_USE_FLAG_OFFSET = 21 }; /* in a binlog file */
+constexpr int IN_USE_FLAG_OFFSET = 21; /* in a binlog file */
 
 static _Atomic int newest_fd = -1;    /* of the binlog file that is being written */
 static _Atomic uint64_t newest_start; /* the position at which that file begins */

@@ -120,7 +120,9 @@ static int plugin_start(void *handle)
 
 /* ---- what the server looks up in a plugin's library ---- */
 
-enum { REPLICATION_PLUGIN = 6, LICENSE_BSD = 2, CANNOT_BE_UNINSTALLED = 2 };
+constexpr int REPLICATION_PLUGIN = 6;
+constexpr int LICENSE_BSD = 2;
+constexpr int CANNOT_BE_UNINSTALLED = 2;
 
 static const int REPLICATION_INTERFACE = 0x0400;
 

@@ -17,10 +17,8 @@
 
 #define PAGE_MAGIC UINT64_C(0x31726569727261) /* "arrier1" */
 
-enum {
-    PAGE_BYTES = 4096,
-    PAGE_OFFSET_BITS = 40 /* of a position; the other bits have the number of its file */
-};
+constexpr int PAGE_BYTES = 4096;
+constexpr int PAGE_OFFSET_BITS = 40; /* of a position; the other bits have the number of its file */
 
 enum page_mode : uint32_t {
     PAGE_DISARMED,

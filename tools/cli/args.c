@@ -23,7 +23,7 @@
 #include <strings.h>
 #include <sys/stat.h>
 
-enum { TIMEOUT_DEFAULT = 10 }; /* seconds */
+constexpr int TIMEOUT_DEFAULT = 10; /* seconds */
 
 /* ---- reading the options ---- */
 
@@ -138,7 +138,8 @@ static int args_copy(struct cli *cli, int argc, char **argv)
  * never printed, because it may be secret. */
 
 /* LINE_SIZE: bytes. OPTIONS_IN_FILE: struct cli has room for this many values from a file. */
-enum { LINE_SIZE = 2048, OPTIONS_IN_FILE = 32 };
+constexpr int LINE_SIZE = 2048;
+constexpr int OPTIONS_IN_FILE = 32;
 
 static char *optfile_trim(char *text)
 {

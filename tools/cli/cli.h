@@ -37,7 +37,8 @@
 #include "tools/setup/setup.h"
 #include "tools/tap/tap.h"
 
-enum { CLI_WORDS_MAX = SERVERS_MAX + 8, CLI_STATEMENT_MAX = 1 << 20 /* bytes */ };
+constexpr int CLI_WORDS_MAX = SERVERS_MAX + 8;
+constexpr int CLI_STATEMENT_MAX = 1 << 20; /* bytes */
 
 /* The options of single commands; their declarations in commands/ say what each means. NULL, 0 and
  * false: not given. */

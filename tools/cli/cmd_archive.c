@@ -11,7 +11,9 @@
 #include <string.h>
 #include <time.h>
 
-enum { GTIDS_SHOWN = 100, GTIDS_MAX = 64 << 20 }; /* bytes: in the table; in JSON */
+/* bytes: in the table; in JSON */
+constexpr int GTIDS_SHOWN = 100;
+constexpr int GTIDS_MAX = 64 << 20;
 
 static struct survey survey_of(const struct cli *cli)
 {

@@ -11,7 +11,7 @@
  *   client with that file would work until the others are down. */
 #include "tools/cli/cli.h"
 
-enum { FILE_MAX = 1 << 20 /* bytes */ };
+constexpr int FILE_MAX = 1 << 20; /* bytes */
 
 int cli_check_trusted_connection(const struct cli *cli, const char *command)
 {

@@ -22,15 +22,13 @@
     "the account prometheus exists, so Prometheus has to keep its file holdfast-password. For a new password, first run: holdfast user drop prometheus"
 /* clang-format on */
 
-enum {
-    FILE_MAX = 16 << 20, /* bytes */
-    LISTEN_S = 5,        /* for a node to start its holdfast-watch */
-    /* HAProxy's other ports, as offsets from the port for writers */
-    READERS_OFFSET = 2,
-    STATE_OFFSET = 4994,
-    NODES_OFFSET = 4995,
-    PASSWORD_BYTES = 24
-};
+constexpr int FILE_MAX = 16 << 20; /* bytes */
+constexpr int LISTEN_S = 5;        /* for a node to start its holdfast-watch */
+/* HAProxy's other ports, as offsets from the port for writers */
+constexpr int READERS_OFFSET = 2;
+constexpr int STATE_OFFSET = 4994;
+constexpr int NODES_OFFSET = 4995;
+constexpr int PASSWORD_BYTES = 24;
 
 #define NODES_QUERY "SHOW CLUSTER CERTIFICATES WITH HTTP"
 #define PROMETHEUS_ACCOUNT "'prometheus'@'%'"

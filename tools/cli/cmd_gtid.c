@@ -9,10 +9,8 @@
 
 #include <string.h>
 
-enum {
-    SET_TEXT_MAX = 64 << 20, /* bytes of a GTID set as text */
-    WAIT_EXTRA_S = 5         /* the answer to gtid wait may take so much longer than --timeout */
-};
+constexpr int SET_TEXT_MAX = 64 << 20; /* bytes of a GTID set as text */
+constexpr int WAIT_EXTRA_S = 5; /* the answer to gtid wait may take so much longer than --timeout */
 
 /* Only MySQL's sets contain a colon. */
 static enum flavour gtids_flavour(const char *text)

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { EVENTS_DEFAULT = 1000 }; /* events to list without --limit */
+constexpr int EVENTS_DEFAULT = 1000; /* events to list without --limit */
 
 int cmd_log_list(struct cli *cli)
 {
@@ -133,7 +133,8 @@ static void log_allow_time(struct cli *cli, uint64_t bytes)
 {
     /* SLOW_DISK: the read rate to expect of a slow disk, MiB per second. LONGEST: upper bound of
      * the extra time, seconds. */
-    enum { SLOW_DISK = 4, LONGEST = 1000000 };
+    constexpr int SLOW_DISK = 4;
+    constexpr int LONGEST = 1000000;
     uint64_t rate = cli->options.verify.has_rate && cli->options.verify.rate > 0 &&
                             cli->options.verify.rate < SLOW_DISK
                         ? cli->options.verify.rate

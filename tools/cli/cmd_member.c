@@ -26,13 +26,11 @@
     "Nothing was deleted. This is left on its machine: its service, its configuration file (the one with id = %s and the address %s), and the secret and the data directory that this file names.\n"
 /* clang-format on */
 
-enum {
-    COME_S = 60,              /* wait this long for a node that has not connected yet */
-    LOGIN_S = 3,              /* within this time a new voter has tried to log in to the source */
-    TRANSFER_S = 10,          /* wait this long for the new leader */
-    TRANSFER_LOOK_US = 20000, /* pause between two questions for it */
-    TEXT_SIZE = 700
-};
+constexpr int COME_S = 60;     /* wait this long for a node that has not connected yet */
+constexpr int LOGIN_S = 3;     /* within this time a new voter has tried to log in to the source */
+constexpr int TRANSFER_S = 10; /* wait this long for the new leader */
+constexpr int TRANSFER_LOOK_US = 20000; /* pause between two questions for it */
+constexpr int TEXT_SIZE = 700;
 
 int cmd_member_list(struct cli *cli)
 {

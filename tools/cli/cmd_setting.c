@@ -23,7 +23,7 @@ int cmd_setting_list(struct cli *cli)
  * the source before that, so the setting can still be withdrawn. */
 static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
 {
-    enum { CHECK_S = 20 };
+    constexpr int CHECK_S = 20;
     LOCAL_RESULT(r);
     bool was_off = !node_try(&cli->node, "SHOW DURABILITY", &r) &&
                    !strcmp(rows_text(&r, 0, DURABILITY_Setting), "server");

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <strings.h>
 
-enum { SQL_MAX = 1 << 20 }; /* max bytes of an SQL statement */
+constexpr int SQL_MAX = 1 << 20; /* max bytes of an SQL statement */
 
 enum key_kind {
     KEY_TEXT,
@@ -44,14 +44,12 @@ static const struct source_key {
     {"acknowledge", "SOURCE_ACKNOWLEDGE", KEY_ON_OFF},
     {"start", "SOURCE_START", KEY_TEXT},
 };
-enum {
-    NKEYS = sizeof KEYS / sizeof KEYS[0],
-    HOST = 0,
-    PORT = 1,
-    PASSWORD = 3,
-    ACKNOWLEDGE = NKEYS - 2,
-    START = NKEYS - 1
-};
+constexpr int NKEYS = sizeof KEYS / sizeof KEYS[0];
+constexpr int HOST = 0;
+constexpr int PORT = 1;
+constexpr int PASSWORD = 3;
+constexpr int ACKNOWLEDGE = NKEYS - 2;
+constexpr int START = NKEYS - 1;
 
 /* Finds the key of an argument. *value: the text after the '='. */
 static int source_find_key(const char *word, size_t *key, const char **value)
@@ -183,7 +181,7 @@ int cmd_source_start(struct cli *cli)
 
 int cmd_source_reset(struct cli *cli)
 {
-    enum { RESET_MAX = 4096 };
+    constexpr int RESET_MAX = 4096;
     LOCAL_BUF(sql, RESET_MAX);
     if (!cli->options.reset.keep_old) {
         return report_usage(

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-enum { DEFAULT_USES = 2 /* with the first node, that makes three */ };
+constexpr int DEFAULT_USES = 2; /* with the first node, that makes three */
 
 #define DEFAULT_LIFETIME "1h"
 

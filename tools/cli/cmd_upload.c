@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-enum { TITLE_WIDTH = 20 };
+constexpr int TITLE_WIDTH = 20;
 
 int cmd_archive_set(struct cli *cli)
 {

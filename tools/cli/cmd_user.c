@@ -31,7 +31,8 @@
     "%zu connected replica%s logged in with the old password, and will be refused at the next login: set the new one there (holdfast server list shows %s)"
 /* clang-format on */
 
-enum { SQL_MAX = 16 << 10, USER_NAME_MAX = 32 };
+constexpr int SQL_MAX = 16 << 10;
+constexpr int USER_NAME_MAX = 32;
 
 static const struct {
     const char *role, *privilege;
@@ -39,7 +40,7 @@ static const struct {
              {"monitor", "REPLICATION CLIENT"},
              {"admin", "CLUSTER_ADMIN"},
              {"gate", "SERVER_GATE"}};
-enum { NROLES = sizeof ROLES / sizeof ROLES[0] };
+constexpr int NROLES = sizeof ROLES / sizeof ROLES[0];
 
 /* NAME or NAME@HOST. The host begins after the last @. */
 struct account_name {

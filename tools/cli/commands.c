@@ -66,7 +66,7 @@ bool command_is_group(const char *word)
  * (Levenshtein distance). SIZE_MAX: one of them is too long. */
 static size_t command_edit_distance(const char *a, const char *b)
 {
-    enum { LONGEST = 31 };
+    constexpr int LONGEST = 31;
     size_t row[LONGEST + 1], na = strlen(a), nb = strlen(b);
     if (na > LONGEST || nb > LONGEST) {
         return SIZE_MAX;

@@ -10,7 +10,8 @@
 #include <string.h>
 
 /* WIDTH: characters in a line. COLUMN: where the right column begins. */
-enum { WIDTH = 80, COLUMN = 34 };
+constexpr int WIDTH = 80;
+constexpr int COLUMN = 34;
 
 /* Returns how much of the first line of `text` fits into `width` characters, up to a space. */
 static size_t help_line_length(const char *text, size_t width)

@@ -18,8 +18,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { OUT_MAX = 256 << 20 }; /* max bytes of the output */
-enum { FAILED_CHECKS_MAX = 3 };
+constexpr int OUT_MAX = 256 << 20; /* max bytes of the output */
+constexpr int FAILED_CHECKS_MAX = 3;
 
 static int main_find_password(struct cli *cli)
 {

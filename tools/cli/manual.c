@@ -6,7 +6,7 @@
 #include <ctype.h>
 #include <string.h>
 
-enum { WIDTH = 72 }; /* of a source line; leaves room for escapes below mandoc's limit of 80 */
+constexpr int WIDTH = 72; /* of a source line; leaves room for escapes below mandoc's limit of 80 */
 
 static void manual_put_line(struct buf *b, const char *text, size_t n)
 {

@@ -7,7 +7,7 @@
 #include <ctype.h>
 #include <string.h>
 
-enum { WIDTH = 110 };
+constexpr int WIDTH = 110;
 
 /* Escapes the word, and formats a leading option name as code. */
 static void markdown_put_word(struct buf *b, const char *word, size_t n)

@@ -13,7 +13,9 @@
 
 /* TIMEOUT_MAX: seconds. EVENTS_MAX: most events that `log events` lists. RATE_MAX: MiB per
  * second. */
-enum { TIMEOUT_MAX = 7 * 86400, EVENTS_MAX = 100000, RATE_MAX = 1000000 };
+constexpr int TIMEOUT_MAX = 7 * 86400;
+constexpr int EVENTS_MAX = 100000;
+constexpr int RATE_MAX = 1000000;
 
 /* Returns the member of struct cli that the option sets. */
 static void *option_member(struct cli *cli, const struct option_row *row)
@@ -166,7 +168,7 @@ int option_set_batch(struct cli *cli, const struct option_row *row, const char *
 
 int option_set_workers(struct cli *cli, const struct option_row *row, const char *value)
 {
-    enum { WORKERS_MAX = 1024 };
+    constexpr int WORKERS_MAX = 1024;
     return option_set_number(row, "number of appliers", value, WORKERS_MAX,
                              &cli->options.restore.workers);
 }
@@ -187,7 +189,7 @@ int option_set_rate(struct cli *cli, const struct option_row *row, const char *v
 
 int option_set_give_up_after(struct cli *cli, const struct option_row *row, const char *value)
 {
-    enum { GIVE_UP_MAX = 4294967 }; /* seconds; in milliseconds they must fit in 32 bits */
+    constexpr int GIVE_UP_MAX = 4294967; /* seconds; in milliseconds they must fit in 32 bits */
     unsigned seconds = 0;
     int rv = strcmp(value, "never") == 0 ? OUTCOME_OK
                                          : option_read_duration(row, value, GIVE_UP_MAX, &seconds);
@@ -198,7 +200,7 @@ int option_set_give_up_after(struct cli *cli, const struct option_row *row, cons
 
 int option_set_priority(struct cli *cli, const struct option_row *row, const char *value)
 {
-    enum { PRIORITY_MAX = 1000 };
+    constexpr int PRIORITY_MAX = 1000;
     cli->options.manage.has_priority = true;
     return strcmp(value, "0") != 0 &&
                    input_read_number(value, PRIORITY_MAX, &cli->options.manage.priority)

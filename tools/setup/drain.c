@@ -20,12 +20,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    ANSWER_S = 5, /* seconds for one look; a node waits 2 s for a member that is frozen */
-    /* Seconds to wait even if a cluster lacks a voter, because that one may be starting. A dry run
-     * never waits longer. */
-    GRACE_S = 2
-};
+constexpr int ANSWER_S = 5; /* seconds for one look; a node waits 2 s for a member that is frozen */
+/* Seconds to wait even if a cluster lacks a voter, because that one may be starting. A dry run
+ * never waits longer. */
+constexpr int GRACE_S = 2;
 
 /* The directory is synced, because the file has to outlast a reboot. */
 static int write_drain_file(const struct maintenance *m, bool drained)

@@ -18,7 +18,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { TRIED_MAX = 1000 /* ports, from the wanted one on */ };
+constexpr int TRIED_MAX = 1000; /* ports, from the wanted one on */
 
 struct named_ports {
     bool named[UINT16_MAX + 1];

@@ -14,7 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { SECRET_BYTES = 32, RETENTION_DAYS = 30 /* MySQL's default */ };
+constexpr int SECRET_BYTES = 32;
+constexpr int RETENTION_DAYS = 30; /* MySQL's default */
 
 static int init_check_repeated(const struct new_node *n)
 {

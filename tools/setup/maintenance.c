@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { LINE_MAX_BYTES = 64 << 10 };
+constexpr int LINE_MAX_BYTES = 64 << 10;
 
 int maintenance_lock(const struct maintenance *m)
 {

@@ -9,7 +9,7 @@
 #include "tools/common/client/local_nodes.h"
 #include "tools/common/client/out.h"
 
-enum { MAINTENANCE_WAIT_S = 60 /* unless --wait is given */ };
+constexpr int MAINTENANCE_WAIT_S = 60; /* unless --wait is given */
 
 struct maintenance {
     const char *dir; /* the value of --dir, or NULL */

@@ -23,10 +23,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    FILE_MAX = 1 << 20,   /* bytes of a configuration or a secret */
-    SOCKET_PATH_MAX = 107 /* bytes */
-};
+constexpr int FILE_MAX = 1 << 20;    /* bytes of a configuration or a secret */
+constexpr int SOCKET_PATH_MAX = 107; /* bytes */
 
 void new_node_say(const struct new_node *n, const char *fmt, ...)
 {

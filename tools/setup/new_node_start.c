@@ -28,11 +28,9 @@
     "%sDoes a firewall let the members reach port %u here? See: %s"
 /* clang-format on */
 
-enum {
-    STALLED_S = 60,  /* time limit without any progress, unless --wait is given */
-    LOOK_US = 20000, /* pause between two questions to the node */
-    STATE_SIZE = 600
-};
+constexpr int STALLED_S = 60;  /* time limit without any progress, unless --wait is given */
+constexpr int LOOK_US = 20000; /* pause between two questions to the node */
+constexpr int STATE_SIZE = 600;
 
 static int start_service(const struct new_node *n, const struct service *s, const char *command)
 {
@@ -135,7 +133,7 @@ static int wait_for_role(const struct new_node *n, struct node *node)
     LOCAL_STR(log) = service_log_command(&n->result->service);
     char state[STATE_SIZE], before[STATE_SIZE] = "";
     double begin = clock_seconds(), changed = begin;
-    enum { ELECTION_S = 3 }; /* with a majority, there is a leader after this time */
+    constexpr int ELECTION_S = 3; /* with a majority, there is a leader after this time */
     bool has_advised = false;
     while (!read_own_role(node, n->result, state) || !is_up_to_date(node, state) ||
            !read_own_role(node, n->result, state)) {

@@ -23,12 +23,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    DRAIN_S = 30,         /* seconds of the drain; each look renews it */
-    DRY_RUN_S = 2,        /* seconds for which a dry run waits */
-    LOOK_US = 50000,      /* pause between two looks */
-    STEP_BACK_US = 500000 /* the longest pause while the cluster needs the node */
-};
+constexpr int DRAIN_S = 30;          /* seconds of the drain; each look renews it */
+constexpr int DRY_RUN_S = 2;         /* seconds for which a dry run waits */
+constexpr int LOOK_US = 50000;       /* pause between two looks */
+constexpr int STEP_BACK_US = 500000; /* the longest pause while the cluster needs the node */
 
 struct restart {
     const struct maintenance *m;

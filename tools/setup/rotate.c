@@ -35,11 +35,10 @@
     "Drop replica_N if its server is gone. Change a reader's password on the source, in the reader and with holdfast user passwd. For a gate that was configured manually, use holdfast user passwd, edit its option file, and restart its guard at once."
 /* clang-format on */
 
-enum {
-    MEMBERS_S = 60,     /* for a member to take a step, or to come back after a restart */
-    SNAPSHOT_MS = 2000, /* for the members to store the passwords that were encrypted anew */
-    READERS_S = 360     /* a backup host asks for the certificates every five minutes */
-};
+constexpr int MEMBERS_S = 60; /* for a member to take a step, or to come back after a restart */
+/* for the members to store the passwords that were encrypted anew */
+constexpr int SNAPSHOT_MS = 2000;
+constexpr int READERS_S = 360; /* a backup host asks for the certificates every five minutes */
 
 /* What the members have in common. */
 struct member_keys {

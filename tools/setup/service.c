@@ -27,12 +27,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum {
-    START_S = 90,    /* time limit for a start, as in systemd */
-    STOP_S = 30,     /* time limit for a stop, as in holdfast.service */
-    LOOK_US = 10000, /* pause between two checks whether a process has started or ended */
-    LOG_END = 2048   /* bytes of the log that are shown after a failed start */
-};
+constexpr int START_S = 90;    /* time limit for a start, as in systemd */
+constexpr int STOP_S = 30;     /* time limit for a stop, as in holdfast.service */
+constexpr int LOOK_US = 10000; /* pause between two checks whether a process has started or ended */
+constexpr int LOG_END = 2048;  /* bytes of the log that are shown after a failed start */
 
 static struct service service_named(const char *dir_option, const char *name)
 {

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-enum { VALUE_MAX = 1 << 20 }; /* bytes */
+constexpr int VALUE_MAX = 1 << 20; /* bytes */
 
 const char HAPROXY_TEMPLATE[] = {
 #embed "haproxy.cfg.in" suffix(, 0)

@@ -49,7 +49,7 @@ void tap_note(const struct tap_decoder *d, uint64_t now, const char *text, struc
 
 static void put_hex(const struct tap_line *line, struct buf *out)
 {
-    enum { WIDTH = 16 }; /* bytes in a line */
+    constexpr int WIDTH = 16; /* bytes in a line */
     size_t n = line->packet.len < line->public ? line->packet.len : line->public;
     n = n < TAP_SHOWN_MAX ? n : TAP_SHOWN_MAX;
     for (size_t at = 0; at < n; at += WIDTH) {

@@ -7,12 +7,10 @@
 #include "protocol/wire/packet.h"
 #include "tools/tap/decode.h"
 
-enum {
-    TAP_KEPT_MAX = 1 << 20, /* bytes at the beginning of a packet that are looked at */
-    TAP_SHOWN_MAX = 4096,   /* bytes of a packet that are printed, as text or in hex */
-    TAP_COMMANDS_MAX = 256, /* commands that a client may send ahead of their answers */
-    TAP_ASKS_MAX = 1024     /* events that may wait for an ACK; older ones are forgotten */
-};
+constexpr int TAP_KEPT_MAX = 1 << 20; /* bytes at the beginning of a packet that are looked at */
+constexpr int TAP_SHOWN_MAX = 4096;   /* bytes of a packet that are printed, as text or in hex */
+constexpr int TAP_COMMANDS_MAX = 256; /* commands that a client may send ahead of their answers */
+constexpr int TAP_ASKS_MAX = 1024; /* events that may wait for an ACK; older ones are forgotten */
 
 /* One packet on its way to a line. */
 struct tap_line {

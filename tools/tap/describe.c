@@ -22,13 +22,11 @@
 #include <strings.h>
 
 /* the first byte of a packet of the server */
-enum {
-    KIND_OK = 0x00,
-    KIND_MORE_DATA = 0x01,
-    KIND_FILE = 0xfb,
-    KIND_END = 0xfe,
-    KIND_ERROR = 0xff
-};
+constexpr int KIND_OK = 0x00;
+constexpr int KIND_MORE_DATA = 0x01;
+constexpr int KIND_FILE = 0xfb;
+constexpr int KIND_END = 0xfe;
+constexpr int KIND_ERROR = 0xff;
 
 /* ---- texts that may have passwords ---- */
 
@@ -208,7 +206,7 @@ static void read_event(struct tap_decoder *d, const struct stream_packet *s, uin
 
 static void describe_event(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { SEMISYNC_HEAD = 3 }; /* bytes before the event */
+    constexpr int SEMISYNC_HEAD = 3; /* bytes before the event */
     const struct packet *p = &line->packet;
     struct stream_packet s;
     struct event_header h;
@@ -281,7 +279,7 @@ static void put_user(struct tap_line *line, struct cur *c)
 
 static void describe_response(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { RESPONSE_HEAD = 32 }; /* bytes before the user's name */
+    constexpr int RESPONSE_HEAD = 32; /* bytes before the user's name */
     struct cur c = cur_of(line->packet.data, line->packet.len);
     uint32_t caps = cur_u32(&c);
     cur_skip(&c, RESPONSE_HEAD - 4);
@@ -397,7 +395,9 @@ void tap_describe_client(struct tap_decoder *d, struct tap_line *line)
 
 static void describe_greeting(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { PROTOCOL = 10, SALT_HEAD = 9, SALT_TAIL = 13 };
+    constexpr int PROTOCOL = 10;
+    constexpr int SALT_HEAD = 9;
+    constexpr int SALT_TAIL = 13;
     struct cur c = packet_body(&line->packet);
     size_t n;
     const char *version = cur_str_nul(&c, &n);
@@ -422,7 +422,7 @@ static void describe_greeting(struct tap_decoder *d, struct tap_line *line)
 
 static void describe_error(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { PROGRESS = 0xffff }; /* MariaDB's report that a statement is still running */
+    constexpr int PROGRESS = 0xffff; /* MariaDB's report that a statement is still running */
     char state[6], message[ERR_TEXT_MAX + 1];
     unsigned code;
     if (err_packet_parse(&line->packet, &code, state, message, sizeof message)) {
@@ -446,7 +446,8 @@ static void describe_error(struct tap_decoder *d, struct tap_line *line)
 
 static void describe_login(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { SHA2_FAST = 3, SHA2_FULL = 4 };
+    constexpr int SHA2_FAST = 3;
+    constexpr int SHA2_FULL = 4;
     const struct packet *p = &line->packet;
     struct cur c = packet_body(p);
     size_t n;
@@ -561,7 +562,7 @@ static void describe_answer(struct tap_decoder *d, struct tap_line *line)
 
 static void describe_column(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { NAME_FIELD = 4 }; /* after catalog, database, table and original table */
+    constexpr int NAME_FIELD = 4; /* after catalog, database, table and original table */
     struct cur c = cur_of(line->packet.data, line->packet.len);
     const uint8_t *name = nullptr;
     size_t n = 0;
@@ -584,7 +585,7 @@ static void describe_column(struct tap_decoder *d, struct tap_line *line)
 
 static void describe_row(struct tap_decoder *d, struct tap_line *line)
 {
-    enum { NULL_VALUE = 0xfb };
+    constexpr int NULL_VALUE = 0xfb;
     struct cur c = cur_of(line->packet.data, line->packet.len);
     if (d->commands[0].kind != COM_QUERY || d->commands[0].is_secret) {
         buf_str(&line->text, d->commands[0].is_secret ? "row <blanked>" : "row in binary form");

@@ -8,10 +8,8 @@
 #include <pthread.h>
 #include <stdio.h>
 
-enum {
-    WAITING_MAX = 32 << 20, /* bytes of lines that may wait */
-    FLUSH_S = 3
-};
+constexpr int WAITING_MAX = 32 << 20; /* bytes of lines that may wait */
+constexpr int FLUSH_S = 3;
 
 struct tap_output {
     int fd;

@@ -28,11 +28,9 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 
-enum {
-    READ_SIZE = 65536,    /* bytes */
-    LINES_MAX = 16 << 20, /* bytes of the lines for one read */
-    MYSQL_PORT = 3306
-};
+constexpr int READ_SIZE = 65536;    /* bytes */
+constexpr int LINES_MAX = 16 << 20; /* bytes of the lines for one read */
+constexpr int MYSQL_PORT = 3306;
 
 /* Constant once clients are accepted. Threads use it until the process ends. */
 static struct {

@@ -13,7 +13,8 @@
 
 /* Seconds for which a write to the log's disk may hang: until the node gets no new replicas, and
  * until it counts as dead. */
-enum { DISK_NOT_READY_S = 5, DISK_HANGS_S = 30 };
+constexpr int DISK_NOT_READY_S = 5;
+constexpr int DISK_HANGS_S = 30;
 
 #define NODE_STATUS "SHOW STATUS LIKE 'Holdfast_%'"
 

@@ -17,7 +17,7 @@
 #include <sys/queue.h>
 #include <sys/socket.h>
 
-enum { GROUPS = 4096 }; /* addresses are counted by their hash */
+constexpr int GROUPS = 4096; /* addresses are counted by their hash */
 
 struct connection {
     TAILQ_ENTRY(connection) link;

@@ -30,13 +30,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    LIMIT_S = 30, /* seconds that the hook may take */
-    /* Seconds for which a problem must be absent. A new leader needs a moment to find it again. */
-    GONE_S = 3 * HOOK_LOOK_S,
-    /* seconds after which the leader's holdfast-watch has surely seen a problem that we see */
-    TOLD_BY_LEADER_S = 2 * HOOK_LOOK_S
-};
+constexpr int LIMIT_S = 30; /* seconds that the hook may take */
+/* Seconds for which a problem must be absent. A new leader needs a moment to find it again. */
+constexpr int GONE_S = 3 * HOOK_LOOK_S;
+/* seconds after which the leader's holdfast-watch has surely seen a problem that we see */
+constexpr int TOLD_BY_LEADER_S = 2 * HOOK_LOOK_S;
 
 /* The columns of SHOW PROBLEMS that become arguments, in this order. Alarm only identifies. */
 enum { KIND, SUBJECT, TEXT, SEVERITY, SINCE, ACTION, COMMAND, ALARM, FIELDS };
@@ -229,7 +227,7 @@ static void hook_end_absent(struct hook *hook, bool leads, double now)
 /* ---- the state file: the fields of each problem that was told here, as strings with a length ----
  */
 
-enum { STATE_MAX = 1 << 20 /* bytes */ };
+constexpr int STATE_MAX = 1 << 20; /* bytes */
 
 /* A failure, such as a full disk, costs only the end of a problem after a restart. */
 static void hook_save(struct hook *hook)

@@ -21,15 +21,13 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    CONNECTIONS = 500,          /* beyond that, silent ones are closed: see connections.c */
-    CONNECTIONS_CLOSING = 2000, /* room for those whose threads have not ended yet */
-    /* A machine allows 10x as many: one load balancer checks all its clusters, and the checks of a
-     * frozen node stay open for seconds. */
-    MACHINE_FACTOR = 10,
-    REPORT_MS = 20, /* the least time between two reports of proxies */
-    IDLE_S = 30     /* seconds after which a silent connection is closed */
-};
+constexpr int CONNECTIONS = 500; /* beyond that, silent ones are closed: see connections.c */
+constexpr int CONNECTIONS_CLOSING = 2000; /* room for those whose threads have not ended yet */
+/* A machine allows 10x as many: one load balancer checks all its clusters, and the checks of a
+ * frozen node stay open for seconds. */
+constexpr int MACHINE_FACTOR = 10;
+constexpr int REPORT_MS = 20; /* the least time between two reports of proxies */
+constexpr int IDLE_S = 30;    /* seconds after which a silent connection is closed */
 
 static const char SILENT[] = "the node does not answer\n";
 
@@ -51,7 +49,7 @@ static struct machine_path machine_paths[] = {
     {.name = "/clusters.json", .type = TYPE_JSON, .make = machine_overview},
     {.name = "/metrics", .type = TYPE_METRICS, .make = machine_metrics}};
 
-enum { MACHINE_PATHS = sizeof machine_paths / sizeof *machine_paths };
+constexpr int MACHINE_PATHS = sizeof machine_paths / sizeof *machine_paths;
 
 struct response {
     int code;
@@ -410,7 +408,7 @@ static void note_connection(void *, struct MHD_Connection *c, void **own,
 __attribute__((format(printf, 2, 0))) static void log_library_error(void *, const char *fmt,
                                                                     va_list ap)
 {
-    enum { LINES_A_MINUTE = 10 };
+    constexpr int LINES_A_MINUTE = 10;
     static atomic_uint minute, lines;
     unsigned now = (unsigned)(clock_seconds() / 60);
     if (atomic_exchange(&minute, now) != now) {

@@ -20,7 +20,9 @@
     "no: the lag of one reader is not measured; see holdfast server list. Add &ignore=SERVER_ID or &ignore=unknown if it is not a database server\n"
 /* clang-format on */
 
-enum { DEFAULT_LAG_S = 5, LAG_DIGITS_MAX = 9, TOPOLOGY_VALID_MS = 200 };
+constexpr int DEFAULT_LAG_S = 5;
+constexpr int LAG_DIGITS_MAX = 9;
+constexpr int TOPOLOGY_VALID_MS = 200;
 
 static const struct topology_item *lag_check_find(const struct topology *t, const char *name)
 {

@@ -14,11 +14,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    REMEMBER_S = 60,   /* seconds for which the login of an account is remembered */
-    PASSWORD_MIN = 16, /* characters of a password in the file */
-    FILE_MAX = 1 << 20 /* bytes */
-};
+constexpr int REMEMBER_S = 60;    /* seconds for which the login of an account is remembered */
+constexpr int PASSWORD_MIN = 16;  /* characters of a password in the file */
+constexpr int FILE_MAX = 1 << 20; /* bytes */
 
 enum admission { ADMISSION_NO, ADMISSION_YES, ADMISSION_UNKNOWN };
 
@@ -99,7 +97,7 @@ static bool file_admits(const char *user, const char *password)
 static enum admission node_admits(const struct watch *watch, const char *client, const char *user,
                                   const char *password)
 {
-    enum { LIMIT_MS = 4000 }; /* the node's own throttle may hold the answer back */
+    constexpr int LIMIT_MS = 4000; /* the node's own throttle may hold the answer back */
     struct conn_opts opts = {.addr = watch->cluster.socket,
                              .user = user,
                              .password = password,

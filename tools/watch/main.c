@@ -18,10 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    LOOK_S = 2,       /* seconds between two looks at the machine's directory */
-    PEM_MAX = 1 << 20 /* max bytes of a file with a certificate or key */
-};
+constexpr int LOOK_S = 2;        /* seconds between two looks at the machine's directory */
+constexpr int PEM_MAX = 1 << 20; /* max bytes of a file with a certificate or key */
 
 static struct watch_options options = {.socket = HOLDFAST_SOCKET};
 static struct watch *only; /* NULL with --all */

@@ -141,7 +141,8 @@ void metrics_of_clusters(const struct local_clusters *list, struct buf *text)
 /* OpenMetrics names a counter without _total in its HELP and TYPE lines, and has a last line. */
 void metrics_put_open(const char *metrics, struct buf *text)
 {
-    enum { NAME_AT = sizeof "# HELP " - 1, TOTAL = sizeof "_total" - 1 };
+    constexpr int NAME_AT = sizeof "# HELP " - 1;
+    constexpr int TOTAL = sizeof "_total" - 1;
     for (const char *line = metrics, *end; (end = strchr(line, '\n')); line = end + 1) {
         const char *name_end = line[0] == '#' ? strchr(line + NAME_AT, ' ') : nullptr;
         if (name_end && !memcmp(name_end - TOTAL, "_total", TOTAL)) {

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-enum { ANSWER_S = 4 /* seconds; a node may wait 3 s for a leader before it answers */ };
+constexpr int ANSWER_S = 4; /* seconds; a node may wait 3 s for a leader before it answers */
 
 static void watch_init_node(const struct watch *watch, struct node *node)
 {

@@ -22,26 +22,22 @@
 #include <stdatomic.h>
 #include <sys/types.h>
 
-enum { TEXT_MAX = 64 << 20 /* bytes of an answer */ };
+constexpr int TEXT_MAX = 64 << 20; /* bytes of an answer */
 
-enum {
-    HTTP_OK = 200,
-    HTTP_BAD_REQUEST = 400,
-    HTTP_UNAUTHORIZED = 401,
-    HTTP_NOT_FOUND = 404,
-    HTTP_UNAVAILABLE = 503
-};
+constexpr int HTTP_OK = 200;
+constexpr int HTTP_BAD_REQUEST = 400;
+constexpr int HTTP_UNAUTHORIZED = 401;
+constexpr int HTTP_NOT_FOUND = 404;
+constexpr int HTTP_UNAVAILABLE = 503;
 
 #define TYPE_PLAIN "text/plain; charset=utf-8"
 #define TYPE_HTML "text/html; charset=utf-8"
 #define TYPE_JSON "application/json"
 #define TYPE_METRICS "text/plain; version=0.0.4; charset=utf-8"
 
-enum {
-    HISTORY_STEP_S = 10, /* seconds between two samples */
-    HISTORY_SAMPLES = 3600 / HISTORY_STEP_S,
-    HISTORY_BUCKETS = 32
-};
+constexpr int HISTORY_STEP_S = 10; /* seconds between two samples */
+constexpr int HISTORY_SAMPLES = 3600 / HISTORY_STEP_S;
+constexpr int HISTORY_BUCKETS = 32;
 
 /* The leader's counters at one moment. The differences of two samples give the rate of commits and
  * the ACK times between them. */
@@ -67,7 +63,8 @@ struct history {
     size_t next; /* index in `points` */
 };
 
-enum { HOOK_LOOK_S = 2 /* seconds between two looks at the problems */, HOOK_RUNNING_MAX = 16 };
+constexpr int HOOK_LOOK_S = 2; /* seconds between two looks at the problems */
+constexpr int HOOK_RUNNING_MAX = 16;
 
 /* The operator's alarm hook, and the problems that it was run for. */
 struct hook {
@@ -93,8 +90,9 @@ struct answer {
     double made_at; /* when it was made (clock_seconds); 0: never */
 };
 
-enum { LOGINS = 16 /* that are remembered */, LOGIN_SIZE = 600 /* bytes of a header, at most */ };
-enum { CLIENT_SIZE = 64 /* bytes of a client's address */ };
+constexpr int LOGINS = 16;      /* that are remembered */
+constexpr int LOGIN_SIZE = 600; /* bytes of a header, at most */
+constexpr int CLIENT_SIZE = 64; /* bytes of a client's address */
 
 /* The accounts of a cluster that have logged in lately. */
 struct logins {

@@ -11,7 +11,7 @@
 #include "protocol/base/word_list.h"
 #include "protocol/admin/token.h"
 
-enum { CERTIFICATE_MAX = 64 << 10 /* bytes of PEM text */ };
+constexpr int CERTIFICATE_MAX = 64 << 10; /* bytes of PEM text */
 
 static void certificates_reply(struct sql_request *request, const struct gathered *all,
                                bool with_http)

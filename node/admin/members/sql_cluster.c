@@ -223,7 +223,7 @@ void sql_transfer_leader(struct sql_call *call)
  * Failure modes: an impossible change is refused with the reason, and nothing is planned. */
 
 /* default port for connections between members */
-enum { RAFT_PORT = 4307 };
+constexpr int RAFT_PORT = 4307;
 
 /* Reads the member's address. Runs on the leader, whose configuration must allow several
  * members. */

@@ -11,10 +11,9 @@
 #include "node/admin/members/members.h"
 #include "protocol/base/mem.h"
 
-enum {
-    DRAIN_MAX_S = 86400,
-    SILENT_MS = 1500 /* a voter asks the source twice a second; after this silence it has lost it */
-};
+constexpr int DRAIN_MAX_S = 86400;
+/* a voter asks the source twice a second; after this silence it has lost it */
+constexpr int SILENT_MS = 1500;
 
 void sql_drain_node(struct sql_call *call)
 {

@@ -19,7 +19,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { HANGS = -1, BINLOG_IS_FULL = -2, BINLOG_HANGS = -3, BINLOG_IS_NARROW = -4 };
+constexpr int HANGS = -1;
+constexpr int BINLOG_IS_FULL = -2;
+constexpr int BINLOG_HANGS = -3;
+constexpr int BINLOG_IS_NARROW = -4;
 
 static const volatile int32_t *delay_ms = &(int32_t){}; /* other constructors may run first */
 static _Atomic int32_t *delayed_calls;

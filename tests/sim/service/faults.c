@@ -13,10 +13,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LASTING_S = 100 }; /* a node's disk hangs for so long, which exceeds every promise */
-enum { TRANSFER_BYTES_PER_S = 80000 };
-enum { PATIENCE_MS = 500 }; /* a node waits this long for a lookup; see env_uv_connect.c */
-enum { RANDOM_FAULTS_MAX = 3 };
+constexpr int LASTING_S = 100; /* a node's disk hangs for so long, which exceeds every promise */
+constexpr int TRANSFER_BYTES_PER_S = 80000;
+constexpr int PATIENCE_MS = 500; /* a node waits this long for a lookup; see env_uv_connect.c */
+constexpr int RANDOM_FAULTS_MAX = 3;
 
 static const struct {
     const char *name;
@@ -35,8 +35,11 @@ static const struct {
 
 /* ---- paths ---- */
 
-enum { TO_NODE = 1, FROM_NODE = 2, BOTH_WAYS = 3, ALL_NODES = (1 << NODES) - 1 };
-enum { ENDS = NODES + 3 * SERVERS };
+constexpr int TO_NODE = 1;
+constexpr int FROM_NODE = 2;
+constexpr int BOTH_WAYS = 3;
+constexpr int ALL_NODES = (1 << NODES) - 1;
+constexpr int ENDS = NODES + 3 * SERVERS;
 
 /* The ends are the nodes, the servers, the gates and the guards. */
 static struct paths {

@@ -14,8 +14,12 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 
-enum { CONNECT_MS = 2000, RETRY_FIRST_MS = 20, RETRY_MAX_MS = 500, KILL_MS = 2000 };
-enum { TEST_EVERY_S = 1, TEST_HANGS_S = 3 };
+constexpr int CONNECT_MS = 2000;
+constexpr int RETRY_FIRST_MS = 20;
+constexpr int RETRY_MAX_MS = 500;
+constexpr int KILL_MS = 2000;
+constexpr int TEST_EVERY_S = 1;
+constexpr int TEST_HANGS_S = 3;
 
 struct guard {
     struct service_server *server;

@@ -18,11 +18,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum {
-    PROOF_S = 20, /* `ready` may be true for so long after it has lost its basis */
-    REJOIN_S = 240,
-    SEEDS_OF_SETUP = 8 /* so many seeds continue from one setup, which is a third of a run */
-};
+constexpr int PROOF_S = 20; /* `ready` may be true for so long after it has lost its basis */
+constexpr int REJOIN_S = 240;
+/* so many seeds continue from one setup, which is a third of a run */
+constexpr int SEEDS_OF_SETUP = 8;
 
 #define ACCOUNT(name, privilege) \
     "CREATE USER '" name "' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'", \

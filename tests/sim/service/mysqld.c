@@ -14,7 +14,9 @@
 #include <string.h>
 #include <strings.h>
 
-enum { TICK_MS = 100, COLUMNS_MAX = 48, PROBE_IDLE_S = 15 };
+constexpr int TICK_MS = 100;
+constexpr int COLUMNS_MAX = 48;
+constexpr int PROBE_IDLE_S = 15;
 
 /* clang-format off */
 static const struct variable DEFAULTS[] = {

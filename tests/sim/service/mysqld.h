@@ -15,8 +15,9 @@
 #include "tests/sim/source_impl.h"
 #include "tools/barrier/page.h"
 
-enum { MYSQLD_VARIABLES_MAX = 48, MYSQLD_LOCKS_MAX = 8 };
-enum { MYSQLD_TEXT_MAX = 1 << 20 };
+constexpr int MYSQLD_VARIABLES_MAX = 48;
+constexpr int MYSQLD_LOCKS_MAX = 8;
+constexpr int MYSQLD_TEXT_MAX = 1 << 20;
 
 enum thread_wait {
     WAITS_NOT,

@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { RETRY_S = 1, SILENCE_S = 60, SMALL_TXN = 16 };
+constexpr int RETRY_S = 1;
+constexpr int SILENCE_S = 60;
+constexpr int SMALL_TXN = 16;
 
 static void receiver_disconnect(struct channel *c)
 {

@@ -20,8 +20,12 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-enum { STACK_BYTES = 1 << 20, BYTES_MAX = 64 << 20, VARIABLES_MAX = 8 };
-enum { FIRST_FD = 1000000, SOCKETS_MAX = 4096 }; /* real descriptors are smaller */
+constexpr int STACK_BYTES = 1 << 20;
+constexpr int BYTES_MAX = 64 << 20;
+constexpr int VARIABLES_MAX = 8;
+/* real descriptors are smaller */
+constexpr int FIRST_FD = 1000000;
+constexpr int SOCKETS_MAX = 4096;
 
 struct task {
     struct program *program;
@@ -401,7 +405,7 @@ WRAP(void, progress_show, uint64_t, uint64_t, const char *, ...)
 
 struct program *program_start(struct env *env, const char *name, void (*main)(void *), void *arg)
 {
-    enum { LOAD_MS = 10 };
+    constexpr int LOAD_MS = 10;
     struct program *p = MEM_NEW(struct program, .env = env, .name = name);
     p->main = task_new(p, main, arg);
     env_timer_start(&p->main->wake, LOAD_MS * ENV_MS);

@@ -22,7 +22,9 @@
 
 #define SOCKET "/run/holdfast.sock"
 
-enum { TIMEOUT_S = 10, CHILDREN_MAX = 1 << 16, FLOOD_CONNECTIONS = 100 };
+constexpr int TIMEOUT_S = 10;
+constexpr int CHILDREN_MAX = 1 << 16;
+constexpr int FLOOD_CONNECTIONS = 100;
 
 struct service service;
 
@@ -295,7 +297,7 @@ static bool gate_rewind(struct run *r, struct mysqld *m)
 
 static bool gate_try_start(struct asker *a, struct service_server *s)
 {
-    enum { RECOVERY_MS = 1500 };
+    constexpr int RECOVERY_MS = 1500;
     struct mysqld *m = s->mysqld;
     const struct history *h = m->history;
     struct standing state;

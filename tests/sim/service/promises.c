@@ -18,29 +18,30 @@
 
 #include <inttypes.h>
 
-enum {
-    LOOK_MS = 50,
-    PROMPT_MS = 1000,         /* a commit that takes longer is not prompt */
-    RENEWAL_MS = 1200,        /* a cause may have ended for so long when the source change begins */
-    OTHERS_MS = 5000,         /* or for so long, if only another voter can see that */
-    VOLUME_RENEWAL_MS = 4200, /* a test of a volume takes up to 3 s, and is then reported */
-    TICK_MS = 600,            /* the leader notices a commit after so long */
-    PING_MS = 600,            /* a silence counts from the last answer, which precedes the fault */
-    PROBE_MS = 4600,          /* and a stall from the last probe, until the sessions are read */
-    UNRESPONSIVE_MS = 3000,   /* for a statement */
-    OUTAGE_SEEN_S = 13,       /* `ready` may be true for so long after the last commit */
-    READY_LOOKS_MAX = 4,      /* the application needs a moment to notice a new source */
-    FLAP_FAILOVERS = 2,       /* after so many, flap protection delays the next one */
-    /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
-     * of the network. The default of max_connections is 151. */
-    THREADS_MAX = 100,
-    LARGE_COMMIT_S = 30,  /* ten for each MiB */
-    LINK_STATEMENTS = 35, /* a new leader sends about so many before it can acknowledge */
-    STEADY_S = 6,         /* a run ends when commits have gone on for so long, */
-    EXCUSED_MAX_S = 35,   /* or when they have been excused for so long after the last fault */
-    RUN_MAX_S = 200,
-    CHANGES_MAX = 1024
-};
+constexpr int LOOK_MS = 50;
+constexpr int PROMPT_MS = 1000; /* a commit that takes longer is not prompt */
+/* a cause may have ended for so long when the source change begins */
+constexpr int RENEWAL_MS = 1200;
+constexpr int OTHERS_MS = 5000; /* or for so long, if only another voter can see that */
+/* a test of a volume takes up to 3 s, and is then reported */
+constexpr int VOLUME_RENEWAL_MS = 4200;
+constexpr int TICK_MS = 600;   /* the leader notices a commit after so long */
+constexpr int PING_MS = 600;   /* a silence counts from the last answer, which precedes the fault */
+constexpr int PROBE_MS = 4600; /* and a stall from the last probe, until the sessions are read */
+constexpr int UNRESPONSIVE_MS = 3000; /* for a statement */
+constexpr int OUTAGE_SEEN_S = 13;     /* `ready` may be true for so long after the last commit */
+constexpr int READY_LOOKS_MAX = 4;    /* the application needs a moment to notice a new source */
+constexpr int FLAP_FAILOVERS = 2;     /* after so many, flap protection delays the next one */
+/* A source that answers nothing collects about 40 before that is noticed, and again after a cut
+ * of the network. The default of max_connections is 151. */
+constexpr int THREADS_MAX = 100;
+constexpr int LARGE_COMMIT_S = 30;  /* ten for each MiB */
+constexpr int LINK_STATEMENTS = 35; /* a new leader sends about so many before it can acknowledge */
+constexpr int STEADY_S = 6;         /* a run ends when commits have gone on for so long, */
+/* or when they have been excused for so long after the last fault */
+constexpr int EXCUSED_MAX_S = 35;
+constexpr int RUN_MAX_S = 200;
+constexpr int CHANGES_MAX = 1024;
 
 /* The causes for which a server may be replaced. The last three are stalls. */
 static struct causes {

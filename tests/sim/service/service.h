@@ -14,8 +14,11 @@
 #include "tests/sim/service/mysqld.h"
 #include "tests/sim/service/program.h"
 
-enum { NODES = 3, SERVERS = 3, FAULTS_MAX = 5, NOBODY = -1 };
-enum { PAUSE_MAX_S = 30 };
+constexpr int NODES = 3;
+constexpr int SERVERS = 3;
+constexpr int FAULTS_MAX = 5;
+constexpr int NOBODY = -1;
+constexpr int PAUSE_MAX_S = 30;
 
 struct service_node {
     struct sim_host *host;

@@ -18,7 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PAGE_MAX = 1 << 20 };
+constexpr int PAGE_MAX = 1 << 20;
 
 struct entry {
     const char *name, *meaning;
@@ -27,7 +27,7 @@ struct entry {
 /* Begins a new line. mandoc wants lines of at most 80 bytes. */
 static void put_wrapped(struct buf *list, const char *text)
 {
-    enum { WIDTH = 78 };
+    constexpr int WIDTH = 78;
     for (size_t column = WIDTH, n; *text; text += n + (text[n] == ' ')) {
         n = strcspn(text, " ");
         bool fits = column + 1 + n <= WIDTH;

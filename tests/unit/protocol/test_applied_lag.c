@@ -47,7 +47,7 @@ static void what_came_while_nobody_looked_has_an_unknown_age(void)
 
 static void a_long_delay_needs_few_marks(void)
 {
-    enum { DELAY = 7200 };
+    constexpr int DELAY = 7200;
     struct applied_lag lag = {.n = 0};
     uint64_t seconds = 0;
     for (unsigned now = 1; now < 3 * DELAY; now++) {

@@ -3,7 +3,9 @@
 #include "protocol/policy/decisions.h"
 #include "tests/unit/unit.h"
 
-enum { DAY = 86400, NOW = 1000 * DAY, MAX = 16 };
+constexpr int DAY = 86400;
+constexpr int NOW = 1000 * DAY;
+constexpr int MAX = 16;
 
 static struct base_backup records[MAX];
 static struct backup_facts facts[MAX];

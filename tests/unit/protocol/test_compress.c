@@ -12,7 +12,7 @@
 
 static const struct compress_choice CHOICES[] = {
     {COMPRESS_ZLIB, 0}, {COMPRESS_ZSTD, 1}, {COMPRESS_ZSTD, 19}};
-enum { N_CHOICES = sizeof CHOICES / sizeof CHOICES[0] };
+constexpr int N_CHOICES = sizeof CHOICES / sizeof CHOICES[0];
 
 static uint64_t state;
 
@@ -251,7 +251,7 @@ static void through_a_wire(void)
 
 static void large_packets(void)
 {
-    enum { N = 40000000 };
+    constexpr int N = 40000000;
     uint8_t *data = malloc(N);
     UNIT_REQUIRE(data != nullptr);
     fill(data, N, 1);
@@ -327,7 +327,8 @@ static void out_of_sequence(void)
  * ends. */
 static void bombs(void)
 {
-    enum { FULL = COMPRESS_FRAME_MAX, COUNT = 100 };
+    constexpr int FULL = COMPRESS_FRAME_MAX;
+    constexpr int COUNT = 100;
     uint8_t *zeros = calloc(1, FULL);
     uint8_t *packed = malloc(70000 + COMPRESS_HEAD);
     struct packet p;

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUF_MAX = 1 << 20 };
+constexpr int BUF_MAX = 1 << 20;
 
 /* Calls check() for each event in the listings of all samples, with the format of its file. */
 static void each_event(void (*check)(const struct sample *s, const struct sample_event *e,

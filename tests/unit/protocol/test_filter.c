@@ -11,7 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LOG_MAX = 64 << 20, LOG_POS_AT = 13 };
+constexpr int LOG_MAX = 64 << 20;
+constexpr int LOG_POS_AT = 13;
 
 /* Appends all that the filter has ready. */
 static int drain(struct filter *f, struct buf *out)
@@ -123,7 +124,8 @@ static enum filter_query_result judge_in(uint8_t collation, const char *patterns
 
 static void names_are_in_the_character_set_of_the_client(void)
 {
-    enum { LATIN1 = 8, LATIN2 = 9 };
+    constexpr int LATIN1 = 8;
+    constexpr int LATIN2 = 9;
     UNIT_INT(judge_in(LATIN1, "d.b\xc3\xbch", "TRUNCATE b\xfch"), FILTER_QUERY_SHOWN);
     UNIT_INT(judge_in(LATIN1, "d.b\xc3\xbch", "TRUNCATE b\xe4h"), FILTER_QUERY_HIDDEN);
     UNIT_INT(judge_in(LATIN2, "d.b\xc3\xbch", "TRUNCATE b\xfch"), FILTER_QUERY_REFUSED);
@@ -191,7 +193,8 @@ static void the_last_rows_that_are_shown_end_their_statement(void)
 /* Appends a row event of a table in three fragments, as MariaDB's manual describes them. */
 static void put_fragments(struct buf *log, char table, uint16_t flags)
 {
-    enum { COUNT = 3, CHUNK = 40 };
+    constexpr int COUNT = 3;
+    constexpr int CHUNK = 40;
     LOCAL_BUF(rows, LOG_MAX);
     put_event(&rows, EVENT_WRITE_ROWS_V1, (uint64_t)table, flags, "", COUNT * CHUNK);
     for (uint32_t i = 0; i < COUNT; i++) {

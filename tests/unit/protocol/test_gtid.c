@@ -13,7 +13,7 @@
 #define UUID_A "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 #define UUID_B "741e758a-e524-11f1-b8d6-02fc00000001"
 
-enum { BUF_MAX = 64 << 20 };
+constexpr int BUF_MAX = 64 << 20;
 
 static struct gtid_set *set_of(enum flavour flavour, const char *text)
 {
@@ -355,7 +355,8 @@ static void varints(void)
 
 /* ---- MySQL sets against a model ---- */
 
-enum { SIDS = 3, NUMBERS = 40 };
+constexpr int SIDS = 3;
+constexpr int NUMBERS = 40;
 
 struct model {
     bool has[SIDS][NUMBERS + 1];
@@ -523,7 +524,7 @@ static void wrong_flavour(void)
  * minutes. */
 static void large_sets(void)
 {
-    enum { N = 100000 };
+    constexpr int N = 100000;
     struct buf b;
     struct gtid g = gtid_named(FLAVOUR_MYSQL, UUID_A ":1");
     struct gtid_set *set = gtid_set_new(FLAVOUR_MYSQL), *other = gtid_set_new(FLAVOUR_MYSQL);
@@ -573,7 +574,8 @@ static void large_sets(void)
 
 /* ---- MariaDB states ---- */
 
-enum { DOMAINS = 3, SERVERS = 3 };
+constexpr int DOMAINS = 3;
+constexpr int SERVERS = 3;
 
 struct state_model {
     uint64_t seq[DOMAINS][SERVERS]; /* 0: there is no such pair */

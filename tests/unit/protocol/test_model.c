@@ -23,7 +23,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { N = 3, WORLDS_MAX = 1 << 22, SLOTS = 2 * WORLDS_MAX };
+constexpr int N = 3;
+constexpr int WORLDS_MAX = 1 << 22;
+constexpr int SLOTS = 2 * WORLDS_MAX;
 
 static struct scenario {
     enum mode mode;

@@ -167,8 +167,14 @@ static bool alters_with(uint64_t sql_mode, uint16_t collation, const char *text,
 
 static void the_session_decides_how_the_text_is_read(void)
 {
-    enum { ANSI_QUOTES = 4, MSSQL = 1024, NO_BACKSLASH_ESCAPES = 1 << 20 };
-    enum { LATIN1 = 8, SJIS = 13, GBK = 28, CP866 = 36, UTF8 = 224 };
+    constexpr int ANSI_QUOTES = 4;
+    constexpr int MSSQL = 1024;
+    constexpr int NO_BACKSLASH_ESCAPES = 1 << 20;
+    constexpr int LATIN1 = 8;
+    constexpr int SJIS = 13;
+    constexpr int GBK = 28;
+    constexpr int CP866 = 36;
+    constexpr int UTF8 = 224;
     UNIT_TRUE(alters_with(ANSI_QUOTES, UTF8, "TRUNCATE \"t\"", "t"));
     UNIT_TRUE(!alters_with(ANSI_QUOTES, UTF8, "TRUNCATE \"u\"", "t"));
     UNIT_TRUE(!alters_with(MSSQL, UTF8, "TRUNCATE [u]", "t"));

@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TEXT_MAX = 1 << 20, CELLS_MAX = 16 };
+constexpr int TEXT_MAX = 1 << 20;
+constexpr int CELLS_MAX = 16;
 
 static void put_cells(const struct table_map *map, const struct cell *cells, struct buf *text)
 {

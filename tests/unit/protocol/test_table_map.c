@@ -71,7 +71,9 @@ static const struct recorded {
      "bc|252 2 0 compressed|NULL|YES|\n"},
 };
 
-enum { EVENT_MAX = 4096, TEXT_MAX = 1 << 16, TABLE_MAP_HEAD = 8 };
+constexpr int EVENT_MAX = 4096;
+constexpr int TEXT_MAX = 1 << 16;
+constexpr int TABLE_MAP_HEAD = 8;
 
 /* Makes a whole event from the recorded body, without a checksum. */
 static size_t make_event(const struct recorded *r, struct event_format *f, uint8_t event[EVENT_MAX])

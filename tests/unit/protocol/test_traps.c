@@ -241,7 +241,7 @@ static void trap_17_tagged_gtids_change_the_encoding(void)
 /* Writes an event in pieces and sends each piece before the next one is written. */
 static void put_in_pieces(struct wire *a, struct wire *b, const uint8_t *bytes, size_t n)
 {
-    enum { PIECE = 5000011 };
+    constexpr int PIECE = 5000011;
     UNIT_INT(stream_open_event(a, true, n), 0);
     for (size_t at = 0; at < n; at += PIECE) {
         UNIT_TRUE(wire_is_open(a));

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUF_MAX = 1 << 20 };
+constexpr int BUF_MAX = 1 << 20;
 
 /* ---- the recorded files ---- */
 

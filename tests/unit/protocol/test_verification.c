@@ -151,7 +151,7 @@ static void a_priority_outranks_a_verification(void)
 
 static void the_duration_of_a_pass_is_measured_or_estimated(void)
 {
-    enum { HOUR = 3600 };
+    constexpr int HOUR = 3600;
     struct verification v = {.clock = 1};
     UNIT_INT(verification_duration(&v, 1000), -1);
     verification_begin(&v, LEADER_FULL,

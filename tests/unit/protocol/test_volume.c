@@ -6,7 +6,8 @@
 #define GB UINT64_C(1000000000)
 #define SIZE (1000 * GB)
 
-enum { HOUR = 60 /* minutes */, DAY = 24 * HOUR };
+constexpr int HOUR = 60; /* minutes */
+constexpr int DAY = 24 * HOUR;
 
 static const struct volume_io TRICKLE = {7000, 100000, 20, true}, FLOOD = {7000, GB, 900, true},
                               SEEKS = {7000, 3000000, 700, true}, READS = {7000, GB, 900, false},
@@ -119,7 +120,7 @@ static void bursts_and_routine_purges_get_none(void)
 
 /* ---- the feed ---- */
 
-enum { HEALTH_OFFSET = 25 };
+constexpr int HEALTH_OFFSET = 25;
 
 static void unknown_states_in_a_report_are_no_faults(void)
 {

@@ -131,7 +131,7 @@ static void the_invariants_hold_for_any_observation(void)
         &o.is_unwritable, &o.probe_hangs,           &o.lacks_facts,    &o.is_automatic,
         &o.is_spent,      &o.has_healthy_candidate, &o.is_blind};
     unsigned failovers = 0;
-    enum { FLAGS = sizeof flags / sizeof *flags };
+    constexpr int FLAGS = sizeof flags / sizeof *flags;
     for (unsigned n = 0; n < (unsigned)VOLUME_HEALTHS * CAUSES * 5 << FLAGS; n++) {
         o = QUIET;
         for (unsigned i = 0; i < FLAGS; i++) {

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MAX = 64 * 1024 * 1024 };
+constexpr int MAX = 64 * 1024 * 1024;
 
 static uint8_t pattern(size_t i)
 {

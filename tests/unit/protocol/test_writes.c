@@ -55,7 +55,8 @@ static void accounts_and_routines_prevent_no_failover(void)
 
 static void statements_are_described_without_values(void)
 {
-    enum { POST_HEADER = 13, TEXT_AT = EVENT_HEADER_SIZE + POST_HEADER + 1 };
+    constexpr int POST_HEADER = 13;
+    constexpr int TEXT_AT = EVENT_HEADER_SIZE + POST_HEADER + 1;
     static const char *const cases[][2] = {
         {"/* backup */ flush tables", ""},
         {"OPTIMIZE TABLE d.t", ""},

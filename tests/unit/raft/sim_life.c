@@ -1,7 +1,7 @@
 /* sim_life.c: runs one function as the whole life of a process on a simulated host. */
 #include "tests/unit/raft/sim_life.h"
 
-enum { LIFE_S = 60 };
+constexpr int LIFE_S = 60;
 
 struct life {
     void (*run)(const struct sim_life *life, void *arg);

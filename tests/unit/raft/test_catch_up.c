@@ -10,7 +10,10 @@
 #include <stdio.h>
 
 /* Each entry counts as 4 KiB. So there is a snapshot every 32 ms, and the log lasts 128 ms. */
-enum { ENTRY_MS = 2, SNAPSHOT_ENTRIES = 16, KEEP_ENTRIES = 64, ENTRY_BYTES = 4096 };
+constexpr int ENTRY_MS = 2;
+constexpr int SNAPSHOT_ENTRIES = 16;
+constexpr int KEEP_ENTRIES = 64;
+constexpr int ENTRY_BYTES = 4096;
 
 static struct world w;
 static struct world_node *leader, *away;

@@ -13,7 +13,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { BYTES_MAX = 4 << 20, CRASHES = 8, ENTRIES = 120 };
+constexpr int BYTES_MAX = 4 << 20;
+constexpr int CRASHES = 8;
+constexpr int ENTRIES = 120;
 
 struct rig {
     struct sim *sim;

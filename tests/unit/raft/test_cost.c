@@ -138,7 +138,8 @@ static void a_far_follower_gets_compressed_entries(void)
 
 static void a_follower_answers_once_for_a_commit(void)
 {
-    enum { COMMITS = 200, ANSWER_BYTES = MESSAGE_HEAD + 24 };
+    constexpr int COMMITS = 200;
+    constexpr int ANSWER_BYTES = MESSAGE_HEAD + 24;
     begin();
     uint64_t before = sim_host_received(leader->host),
              written = history_newest(w.history)->bytes.len;

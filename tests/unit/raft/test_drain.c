@@ -7,8 +7,9 @@
 
 #include <stdio.h>
 
-enum { NODES = 3, CALM_S = 11 /* seconds for a new cluster to settle */ };
-enum { LARGE = 34 << 20 /* bytes of a transaction */ };
+constexpr int NODES = 3;
+constexpr int CALM_S = 11;      /* seconds for a new cluster to settle */
+constexpr int LARGE = 34 << 20; /* bytes of a transaction */
 
 static struct world w;
 static unsigned failures;
@@ -191,7 +192,8 @@ static void a_drained_node_leads_if_only_it_reaches_the_source(void)
 /* Each time a node that is not drained leads, its disk hangs. */
 static void the_lead_does_not_flap_between_a_drained_node_and_sick_ones(void)
 {
-    enum { SECONDS = 60, MOVES_MOST = 10 };
+    constexpr int SECONDS = 60;
+    constexpr int MOVES_MOST = 10;
     begin();
     uint64_t before = term();
     call(first, DRAIN, 0);

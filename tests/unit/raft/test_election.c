@@ -9,7 +9,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { NODES = 3, SEEDS = 20 };
+constexpr int NODES = 3;
+constexpr int SEEDS = 20;
 
 struct node {
     uint64_t id;

@@ -150,7 +150,7 @@ static void transactions_share_an_entry_while_the_leader_writes(void)
 /* Keeps 4 MiB waiting for ACKs, and returns what the leader called saturated at the end. */
 static enum saturation overload(uint64_t ns)
 {
-    enum { CLIENTS = 128 };
+    constexpr int CLIENTS = 128;
     uint64_t term = core_term(leader->cluster->core);
     for (uint64_t until = sim_now(w.sim) + ns; sim_now(w.sim) < until; world_run(&w, ENV_MS)) {
         for (size_t n = w.history->n_txns - source_sim_acked(w.source); n < CLIENTS; n++) {

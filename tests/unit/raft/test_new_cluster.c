@@ -25,15 +25,13 @@
 
 #define OLD_CLUSTER "3e11fa47-71ca-41e1-9e33-c80aa9429562"
 
-enum {
-    SELF = 3,
-    RANDOM_PART = 0xabc,
-    COUNTER = 2,
-    TEXT_MAX = 4096,
-    FAILED = 70,
-    NOT_REACHED = 71,
-    STEPS_MAX = 200
-};
+constexpr int SELF = 3;
+constexpr int RANDOM_PART = 0xabc;
+constexpr int COUNTER = 2;
+constexpr int TEXT_MAX = 4096;
+constexpr int FAILED = 70;
+constexpr int NOT_REACHED = 71;
+constexpr int STEPS_MAX = 200;
 
 /* How the data directory differs from that of a normal voter in a cluster of three. */
 struct variation {

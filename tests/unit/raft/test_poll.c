@@ -11,7 +11,9 @@
 
 /* With seeds from 16 to 31 the checks of the simulated world expect purges. */
 /* ms; a purge takes less: it asks the members, and does not wait for their periodic reports */
-enum { SEED = 16, FILES = 3, NEED_MS = 400 };
+constexpr int SEED = 16;
+constexpr int FILES = 3;
+constexpr int NEED_MS = 400;
 
 static struct world w;
 static struct world_node *leader;

@@ -125,7 +125,7 @@ static void note_run(struct env_msg *msg)
     }
 }
 
-enum { NOTES = 200 };
+constexpr int NOTES = 200;
 
 static struct note notes[NOTES];
 static unsigned notes_next;
@@ -238,7 +238,8 @@ static void what_is_left_open_is_a_failure(void)
 
 /* ---- files ---- */
 
-enum { SECTORS = 16, BYTES = SECTORS * 4096 };
+constexpr int SECTORS = 16;
+constexpr int BYTES = SECTORS * 4096;
 
 static alignas(4096) uint8_t block[BYTES];
 

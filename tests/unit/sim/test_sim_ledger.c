@@ -12,12 +12,10 @@
 
 #include <string.h>
 
-enum {
-    TERM = 7,
-    TYPE = 2 /* the data does not matter here */,
-    RECORDS_MAX = 3,
-    LONGEST = 5 * ENV_BLOCK
-};
+constexpr int TERM = 7;
+constexpr int TYPE = 2; /* the data does not matter here */
+constexpr int RECORDS_MAX = 3;
+constexpr int LONGEST = 5 * ENV_BLOCK;
 
 /* The log of one node: records full of zeros, in one write. */
 struct written {
@@ -95,7 +93,7 @@ static void a_record_may_end_in_zeros(void)
  * disk. */
 static void what_a_disk_had_that_was_given_up_counts(void)
 {
-    enum { NODES = 3 };
+    constexpr int NODES = 3;
     static const char *const names[NODES] = {"node1", "node2", "node3"};
     struct written first = {.n = 2, .len = {8, 8}}, second = {.n = 3, .len = {8, 8, 8}};
     struct sim *sim = sim_new(unit_seed());

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { TOTAL = 3000000 };
+constexpr int TOTAL = 3000000;
 
 /* Returns the byte that a client sends at this offset. */
 static uint8_t pattern(uint64_t at)

@@ -83,7 +83,9 @@ static int take_apart(struct binlog *b, struct errmsg *em)
 /* Removes the checksums of all events but the format description, which always has one. */
 static void strip(struct binlog *b)
 {
-    enum { SIZE_AT = 9, LOG_POS_AT = 13, ALGORITHM_FROM_END = 5 };
+    constexpr int SIZE_AT = 9;
+    constexpr int LOG_POS_AT = 13;
+    constexpr int ALGORITHM_FROM_END = 5;
     uint8_t *bytes = mem_array(b->n, 1);
     size_t n = EVENT_MAGIC_SIZE;
     memcpy(bytes, b->bytes, n);

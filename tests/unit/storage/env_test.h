@@ -9,9 +9,7 @@
 
 #include "protocol/base/env.h"
 
-enum {
-    TEST_ENV_FATAL = 78 /* exit code of the process after env_fatal; call fork first */
-};
+constexpr int TEST_ENV_FATAL = 78; /* exit code of the process after env_fatal; call fork first */
 
 /* Makes the root of a group of envs. Envs that are spawned from it end with env_join. */
 struct env *test_env_new(uint64_t seed);

@@ -12,7 +12,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { REFUSED = 90, NOT_REACHED = 92, TEXT_MAX = 2000 };
+constexpr int REFUSED = 90;
+constexpr int NOT_REACHED = 92;
+constexpr int TEXT_MAX = 2000;
 
 const struct store_options lives_options = {.index_step = 150, .index_block = 512};
 

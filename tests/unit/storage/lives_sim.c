@@ -15,7 +15,8 @@
 
 #define DIR "/data"
 
-enum { SEEDS = 4 }; /* seeds; with fewer of them, the tests miss that a directory is not synced */
+/* seeds; with fewer of them, the tests miss that a directory is not synced */
+constexpr int SEEDS = 4;
 
 enum ending { TO_THE_END, POWER_AT_THE_END, POWER_WHEN_OPEN };
 

@@ -15,12 +15,11 @@
 
 #include <string.h>
 
-enum {
-    FILES = 12,
-    SECOND_ERA = 7, /* this file of the history ends the first era, and also begins the second */
-    START_S = 1700000000,
-    WAITS_MAX = 2000
-};
+constexpr int FILES = 12;
+/* this file of the history ends the first era, and also begins the second */
+constexpr int SECOND_ERA = 7;
+constexpr int START_S = 1700000000;
+constexpr int WAITS_MAX = 2000;
 
 struct node {
     char *dir;

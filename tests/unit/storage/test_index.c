@@ -496,7 +496,8 @@ static void the_newest_index_is_mended_at_the_start(void)
 
 /* ---- searches in an index ---- */
 
-enum { TXNS = 300, TXN_BYTES = 100 };
+constexpr int TXNS = 300;
+constexpr int TXN_BYTES = 100;
 
 static struct index_builder *build(const struct store_txn *txns, size_t n)
 {

@@ -13,7 +13,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { STEP = 150, BLOCK = 512, ROUNDS = 60 };
+constexpr int STEP = 150;
+constexpr int BLOCK = 512;
+constexpr int ROUNDS = 60;
 
 static const struct {
     const char *dir, *name;
@@ -230,7 +232,9 @@ static void what_is_given_is_not_read(void)
  * read. */
 static void after_a_gap_it_is_given_again(void)
 {
-    enum { EVENT = 900 << 10, EVENTS = 6, PIECE = 256 << 10 };
+    constexpr int EVENT = 900 << 10;
+    constexpr int EVENTS = 6;
+    constexpr int PIECE = 256 << 10;
     char *dir = binlog_dir("ahead-gap");
     struct rig r;
     struct errmsg em;
@@ -264,7 +268,8 @@ static void after_a_gap_it_is_given_again(void)
  * memory while it waits for the end of the event. */
 static void an_event_without_end_is_not_kept(void)
 {
-    enum { PIECE = 1 << 20, PIECES = 64 };
+    constexpr int PIECE = 1 << 20;
+    constexpr int PIECES = 64;
     char *dir = binlog_dir("ahead-endless");
     struct rig r;
     struct errmsg em;

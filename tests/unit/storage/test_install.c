@@ -18,7 +18,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { N = 6, PART = 2, NEWEST = 4, INDEX = 1000 };
+constexpr int N = 6;
+constexpr int PART = 2;
+constexpr int NEWEST = 4;
+constexpr int INDEX = 1000;
 
 static struct binlog *files[N];
 /* In the story, only the end of the file PART is fetched. The unfinished transaction that this node

@@ -16,7 +16,7 @@
 
 /* ---- a store with a subscriber ---- */
 
-enum { FILES_MAX = 8 };
+constexpr int FILES_MAX = 8;
 
 struct fix {
     struct env *loop, *worker;
@@ -808,7 +808,7 @@ static void large_events_pass(void)
     static uint8_t body[9 << 20];
     static const size_t sizes[] = {9 << 20, 20,  300000,  262144, 262121,
                                    262120,  100, 5 << 20, 200,    19};
-    enum { QUERY_FIXED = 14 };
+    constexpr int QUERY_FIXED = 14;
     open_fix(&f, "large");
     struct binlog *b = binlog_load("mysql-5.6-all-events", "mysql-bin.000001");
     buf_init(&file, 64 << 20);
@@ -873,7 +873,7 @@ static void runs_are_the_same_events(void)
 /* The history is reset while a replica still has a part of a file to read. */
 static void a_reset_does_not_hurt_who_reads(void)
 {
-    enum { SIZE = 600000 }; /* bytes; enough to look for the hashes of blocks */
+    constexpr int SIZE = 600000; /* bytes; enough to look for the hashes of blocks */
     static const bool none[256];
     struct fix f;
     struct iterator *r;

@@ -27,7 +27,8 @@ struct file {
     const char *gtids;
 };
 
-enum { FILES_MAX = 6, EVENT_EXTRA = 19 + 4 /* header and checksum */ };
+constexpr int FILES_MAX = 6;
+constexpr int EVENT_EXTRA = 19 + 4; /* header and checksum */
 
 static void put_event(struct buf *out, uint8_t type, const struct buf *body)
 {
@@ -46,7 +47,7 @@ static void put_event(struct buf *out, uint8_t type, const struct buf *body)
 /* A transaction with a single statement. */
 static void put_transaction(struct buf *out, const struct gtid *gtid, uint32_t time)
 {
-    enum { STANDALONE = 1 };
+    constexpr int STANDALONE = 1;
     struct buf body;
     buf_init(&body, 100);
     buf_u64(&body, gtid->gno);

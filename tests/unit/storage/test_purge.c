@@ -17,7 +17,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { N = 6, STAY = 4 };
+constexpr int N = 6;
+constexpr int STAY = 4;
 
 static struct binlog *files[N];
 

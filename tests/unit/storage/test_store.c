@@ -97,7 +97,8 @@ static void note_order(void *arg)
 
 static void adjacent_writes_become_one(void)
 {
-    enum { WRITES = 3000, SIZE = 500 };
+    constexpr int WRITES = 3000;
+    constexpr int SIZE = 500;
     static uint8_t bytes[WRITES * SIZE];
     static struct order orders[WRITES];
     struct env *loop = test_env_new(1);
@@ -137,7 +138,7 @@ static void adjacent_writes_become_one(void)
 
 static void complete_transactions_go_to_the_disk_early(void)
 {
-    enum { MIB = 1 << 20 };
+    constexpr int MIB = 1 << 20;
     static uint8_t bytes[MIB];
     struct env *loop = test_env_new(1);
     LOCAL_STR(dir) = binlog_dir("early");

@@ -18,7 +18,8 @@
 
 #define LINE (UINT64_C(1) << 32)
 
-enum { PIECE = STORE_WRITE_MAX, LOG_POS = 13 };
+constexpr int PIECE = STORE_WRITE_MAX;
+constexpr int LOG_POS = 13;
 
 struct rig {
     struct env *loop, *worker;

@@ -14,7 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { FLIPS = 150, FDE_FLAGS = 4 + 17 };
+constexpr int FLIPS = 150;
+constexpr int FDE_FLAGS = 4 + 17;
 
 static const struct store_options fine = {.index_step = 150, .index_block = 512};
 
@@ -38,7 +39,7 @@ static const struct {
              {"binlog/1/mysql-bin.index", HARMLESS},
              {"binlog/1/mysql-bin.000002", UNREAD},
              {"index/1/mysql-bin.000002.idx", HARMLESS}};
-enum { KINDS = sizeof kinds / sizeof *kinds };
+constexpr int KINDS = sizeof kinds / sizeof *kinds;
 static const char newest[] = "binlog/2/mysql-bin.000003";
 
 struct rig {

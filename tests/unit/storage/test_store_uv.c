@@ -14,7 +14,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { FILES = 200, WORKERS = 3, VISITS = 200, VISITS_MAX = 200000, PURGES = 100 };
+constexpr int FILES = 200;
+constexpr int WORKERS = 3;
+constexpr int VISITS = 200;
+constexpr int VISITS_MAX = 200000;
+constexpr int PURGES = 100;
 
 /* One for each worker. `sub` reads the log from its beginning. `guest` is a second subscriber
  * that comes and goes again and again. */

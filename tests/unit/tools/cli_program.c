@@ -12,7 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { ARGS_MAX = 24, OUTPUT_MAX = 1 << 20 };
+constexpr int ARGS_MAX = 24;
+constexpr int OUTPUT_MAX = 1 << 20;
 
 const char *cli_program(void)
 {

@@ -30,7 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { COLUMNS_MAX = 64 };
+constexpr int COLUMNS_MAX = 64;
 
 struct server {
     const struct fake_answer *answers;

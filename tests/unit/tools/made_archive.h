@@ -6,7 +6,7 @@
 
 #include "tools/backup/archive/archive.h"
 
-enum { MADE_TIME = 1700000000 };
+constexpr int MADE_TIME = 1700000000;
 
 struct archive_name made_name(unsigned number);
 void made_bytes(unsigned number, uint64_t size, struct buf *out);

@@ -15,7 +15,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { READS = 4, CLUSTER_NAMES_MAX = 800 /* bytes in a message */ };
+constexpr int READS = 4;
+constexpr int CLUSTER_NAMES_MAX = 800; /* bytes in a message */
 
 static struct span archive_span(const struct buf *b)
 {

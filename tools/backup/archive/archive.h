@@ -20,13 +20,12 @@
 
 #include <string.h>
 
-enum {
-    ARCHIVE_FRAME = 1 << 20, /* bytes of binlog that are compressed and verified together */
-    ARCHIVE_SEGMENT = 8 * ARCHIVE_FRAME,
-    ARCHIVE_NAME_SIZE = 256,
-    /* A time that is more seconds ahead is not from a wrong clock, but from SET TIMESTAMP. */
-    ARCHIVE_FUTURE_S = 86400
-};
+/* bytes of binlog that are compressed and verified together */
+constexpr int ARCHIVE_FRAME = 1 << 20;
+constexpr int ARCHIVE_SEGMENT = 8 * ARCHIVE_FRAME;
+constexpr int ARCHIVE_NAME_SIZE = 256;
+/* A time that is more seconds ahead is not from a wrong clock, but from SET TIMESTAMP. */
+constexpr int ARCHIVE_FUTURE_S = 86400;
 
 struct archive_name {
     uint64_t era; /* 0: no file */

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LISTINGS = 4 }; /* in a row that lead to nothing, before the caller gives up */
+constexpr int LISTINGS = 4; /* in a row that lead to nothing, before the caller gives up */
 
 void object_list_free(struct object_list *list)
 {

@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #define STREAM_MAX (UINT64_C(9999999999) * BACKUP_PART) /* a part's number has ten digits */
-enum { MANIFEST_MAX = 64 << 20 };                       /* bytes, almost all for the GTIDs */
+constexpr int MANIFEST_MAX = 64 << 20;                  /* bytes, almost all for the GTIDs */
 
 /* The GTIDs follow these fields. A later version may add more after the GTIDs. */
 #define F(type, name) FIELD(type, struct backup_manifest, name)

@@ -13,7 +13,7 @@
 #include "tools/backup/archive/archive.h"
 #include "tools/backup/archive/digest.h"
 
-enum { BACKUP_PART = ARCHIVE_SEGMENT };
+constexpr int BACKUP_PART = ARCHIVE_SEGMENT;
 
 struct backup_stream {
     uint64_t size, stored; /* bytes before and after compression */

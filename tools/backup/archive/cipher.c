@@ -9,11 +9,10 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-enum {
-    NONCE_SIZE = 12,
-    TAG_SIZE = 16,
-    DIFFERENT_MIN = 16 /* of the 32 bytes of a key; a random one has about 30 different ones */
-};
+constexpr int NONCE_SIZE = 12;
+constexpr int TAG_SIZE = 16;
+/* of the 32 bytes of a key; a random one has about 30 different ones */
+constexpr int DIFFERENT_MIN = 16;
 
 static struct digest cipher_derive(const struct cipher *cipher, const char *purpose,
                                    const char *object)

@@ -9,7 +9,7 @@
 #include "protocol/base/err.h"
 #include "tools/backup/archive/digest.h"
 
-enum { CIPHER_ID_SIZE = 17 /* bytes, with the NUL */ };
+constexpr int CIPHER_ID_SIZE = 17; /* bytes, with the NUL */
 
 struct cipher {
     uint8_t key[32];

@@ -4,7 +4,7 @@
 
 #include "protocol/base/buf.h"
 
-enum { DIGEST_SIZE = 32 };
+constexpr int DIGEST_SIZE = 32;
 
 struct digest {
     uint8_t bytes[DIGEST_SIZE];

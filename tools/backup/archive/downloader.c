@@ -27,7 +27,9 @@
 #include <sys/socket.h>
 
 enum download_kind : uint8_t { READ_OBJECT, LIST_FOLDER, LIST_DEEP };
-enum { MESSAGE_MAX = OBJECT_MAX, CA_FILE_MAX = 16 << 20, TICK_MS = 250 };
+constexpr int MESSAGE_MAX = OBJECT_MAX;
+constexpr int CA_FILE_MAX = 16 << 20;
+constexpr int TICK_MS = 250;
 
 struct downloader {
     pid_t pid;

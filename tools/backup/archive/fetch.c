@@ -16,7 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { FETCH_THREADS = 4 };
+constexpr int FETCH_THREADS = 4;
 
 static int fetch_write(void *arg, struct span bytes, struct errmsg *em)
 {

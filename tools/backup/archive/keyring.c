@@ -12,10 +12,8 @@
 
 #define LINK_NAME "next key" /* no object has this name */
 
-enum {
-    KEY_FILE_MAX = 4 * READ_AT_ONCE + 80 * KEYRING_MAX,
-    LINK_BYTES = ARCHIVE_LINK_LENGTH / 4 * 3 /* a link is their base64 */
-};
+constexpr int KEY_FILE_MAX = 4 * READ_AT_ONCE + 80 * KEYRING_MAX;
+constexpr int LINK_BYTES = ARCHIVE_LINK_LENGTH / 4 * 3; /* a link is their base64 */
 
 void keyring_wipe(struct keyring *keys)
 {

@@ -10,7 +10,7 @@
 #include "protocol/admin/archiving.h"
 #include "tools/backup/archive/cipher.h"
 
-enum { KEYRING_MAX = 4 * ARCHIVE_ROTATIONS_MAX };
+constexpr int KEYRING_MAX = 4 * ARCHIVE_ROTATIONS_MAX;
 
 struct keyring {
     struct cipher all[KEYRING_MAX]; /* the oldest first */

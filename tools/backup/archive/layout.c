@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KEY_MAX = 4096, CLUSTER_MAX = 128 }; /* bytes */
+/* bytes */
+constexpr int KEY_MAX = 4096;
+constexpr int CLUSTER_MAX = 128;
 
 static const struct {
     const char *folder, *end;

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { WINDOW = 1 << 20 /* bytes that the scan reads at once */ };
+constexpr int WINDOW = 1 << 20; /* bytes that the scan reads at once */
 
 struct local_file {
     char *path;

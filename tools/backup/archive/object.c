@@ -12,16 +12,14 @@
 #define TABLE_MAGIC 0x184D2A5Eu
 #define SEEKABLE_MAGIC 0x8F92EAB1u
 
-enum {
-    OBJECT_VERSION = 1,
-    LEVEL = 1, /* of zstd: the uploader shares its processors with the node */
-    /* bytes: */
-    SKIPPABLE_HEAD = 8,
-    TABLE_ENTRY = 8,
-    TABLE_FOOT = 9,
-    FRAME_ENTRY = 8 + DIGEST_SIZE,
-    STORED_MAX = 2 * ARCHIVE_FRAME
-};
+constexpr int OBJECT_VERSION = 1;
+constexpr int LEVEL = 1; /* of zstd: the uploader shares its processors with the node */
+/* bytes: */
+constexpr int SKIPPABLE_HEAD = 8;
+constexpr int TABLE_ENTRY = 8;
+constexpr int TABLE_FOOT = 9;
+constexpr int FRAME_ENTRY = 8 + DIGEST_SIZE;
+constexpr int STORED_MAX = 2 * ARCHIVE_FRAME;
 
 struct frame_entry {
     uint32_t stored, size;

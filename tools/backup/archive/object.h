@@ -22,10 +22,9 @@
 
 #include "tools/backup/archive/cipher.h"
 
-enum {
-    OBJECT_MAX = (1 << 30) + (1 << 27), /* bytes; an index may be this large */
-    OBJECT_TAIL = 4096 /* the label and the seek table of a segment are within its last bytes */
-};
+constexpr int OBJECT_MAX = (1 << 30) + (1 << 27); /* bytes; an index may be this large */
+/* the label and the seek table of a segment are within its last bytes */
+constexpr int OBJECT_TAIL = 4096;
 
 /* A label that has been verified. */
 struct object_label {

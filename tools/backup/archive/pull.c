@@ -31,13 +31,12 @@
 static_assert(CACHE_BLOCK == (int)ARCHIVE_FRAME && CACHE_GROUP * CACHE_BLOCK == ARCHIVE_SEGMENT,
               "a request must be for whole frames of one segment");
 
-enum {
-    THREADS_MAX = 48,
-    AHEAD_MAX = 12,        /* downloads in advance start only while fewer than this many run */
-    AHEAD_OF_FILE_MAX = 3, /* the same, counting those of one file */
-    DOWNLOADS_MAX = 1024, /* further requests are dropped; an iterator that waits repeats its own */
-    LOOK_MS = 250         /* longest time between two looks into the directory */
-};
+constexpr int THREADS_MAX = 48;
+constexpr int AHEAD_MAX = 12; /* downloads in advance start only while fewer than this many run */
+constexpr int AHEAD_OF_FILE_MAX = 3; /* the same, counting those of one file */
+/* further requests are dropped; an iterator that waits repeats its own */
+constexpr int DOWNLOADS_MAX = 1024;
+constexpr int LOOK_MS = 250; /* longest time between two looks into the directory */
 
 struct download {
     TAILQ_ENTRY(download) link;

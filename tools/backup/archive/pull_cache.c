@@ -15,12 +15,10 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum {
-    BLOCK_KEPT_S = 600,
-    ERROR_KEPT_S = 1, /* also the pause before iterators ask for the block again */
-    DISK_UNIT = 4096, /* bytes; a smaller file takes as much room */
-    DISK_RESERVE_PERCENT = 5
-};
+constexpr int BLOCK_KEPT_S = 600;
+constexpr int ERROR_KEPT_S = 1; /* also the pause before iterators ask for the block again */
+constexpr int DISK_UNIT = 4096; /* bytes; a smaller file takes as much room */
+constexpr int DISK_RESERVE_PERCENT = 5;
 
 #define DISK_RESERVE_MAX (UINT64_C(1) << 30) /* bytes */
 

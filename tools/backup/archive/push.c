@@ -21,10 +21,9 @@
 #include <stdlib.h>
 
 /* all in seconds */
-enum {
-    STALLED_S = 8,  /* without progress of a transfer, after which another member takes over */
-    REST_MAX_S = 30 /* the rest after a failure doubles up to this */
-};
+/* without progress of a transfer, after which another member takes over */
+constexpr int STALLED_S = 8;
+constexpr int REST_MAX_S = 30; /* the rest after a failure doubles up to this */
 
 struct archive_access place_access(const struct place *place)
 {

@@ -13,7 +13,9 @@
 
 #include <signal.h>
 
-enum { REPEAT_S = 3, RETRY_S = 15, STEP_MAX = 1 << 20 /* bytes */ };
+constexpr int REPEAT_S = 3;
+constexpr int RETRY_S = 15;
+constexpr int STEP_MAX = 1 << 20; /* bytes */
 
 static int push_backup_step(struct push *p, const char *id, const char *step)
 {

@@ -15,11 +15,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum {
-    LOOK_S = 10,  /* seconds between two looks at the oldest files, at most */
-    DELETE_S = 1, /* seconds after which no further file is deleted in this turn */
-    PAUSED = 1    /* in place of an error: the next turn goes on */
-};
+constexpr int LOOK_S = 10;  /* seconds between two looks at the oldest files, at most */
+constexpr int DELETE_S = 1; /* seconds after which no further file is deleted in this turn */
+constexpr int PAUSED = 1;   /* in place of an error: the next turn goes on */
 
 /* Takes "ERA/NAME/" from the start of the list. */
 static bool take_expired(const char **list, struct archive_name *name)

@@ -15,7 +15,8 @@
 /* The note that `archive set` leaves. A member that can read it has the right place and key. */
 #define PLACE_NOTE "cluster"
 
-enum { NOTE_MAX = 4096 /* bytes */, AGES_MAX = 64 /* files, as in one answer of the node */ };
+constexpr int NOTE_MAX = 4096; /* bytes */
+constexpr int AGES_MAX = 64;   /* files, as in one answer of the node */
 
 struct place {
     char url[512], cluster[64], credentials_file[512], ca_file[512], key_file[512];
@@ -43,7 +44,7 @@ struct known_piece {
 };
 
 /* Objects that are written at the same time. Each takes up to three segments of memory. */
-enum { UPLOADS_MAX = 12 };
+constexpr int UPLOADS_MAX = 12;
 
 /* A segment, or the index of a closed file. */
 struct upload {

@@ -14,7 +14,7 @@
     "the node cannot describe the files of so large a GTID set. Restart it with the current version of holdfastd"
 /* clang-format on */
 
-enum { STATEMENT_MAX = 4096 };
+constexpr int STATEMENT_MAX = 4096;
 
 #define READ_TEXT(in, column, to) snprintf(to, sizeof to, "%s", row_text(in, column))
 

@@ -19,7 +19,7 @@
 
 #include <inttypes.h>
 
-enum { MERGE_FROM = 8 /* pieces */ };
+constexpr int MERGE_FROM = 8; /* pieces */
 
 static void add_piece(struct push *p, const struct archive_piece *piece)
 {

@@ -13,7 +13,7 @@
 
 #include <unistd.h>
 
-enum { POLL_US = 2000 };
+constexpr int POLL_US = 2000;
 
 /* Under a low archive_rate, more threads would only delay each other's results. */
 static size_t queue_room(const struct push *p)

@@ -16,7 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PUT_ATTEMPTS = 5, DEPTH_MAX = 16 /* folders; ends a loop of symbolic links */ };
+constexpr int PUT_ATTEMPTS = 5;
+constexpr int DEPTH_MAX = 16; /* folders; ends a loop of symbolic links */
 
 static int dir_open(struct remote *r, const char *place, const struct archive_access *,
                     struct errmsg *em)

@@ -25,14 +25,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    ATTEMPTS = 4,
-    STALLS = 2,             /* of the attempts may end in a timeout */
-    PROGRESS_MIN = 1024,    /* bytes; a transfer that moves fewer within the timeout has stalled */
-    ERROR_MAX = 64 << 10,   /* bytes of an error's body that are read */
-    PAGE_MAX = 16 << 20,    /* bytes of a page of a listing */
-    REQUEST_MAX = 64 << 10, /* bytes of the headers, or of the URL */
-};
+constexpr int ATTEMPTS = 4;
+constexpr int STALLS = 2; /* of the attempts may end in a timeout */
+/* bytes; a transfer that moves fewer within the timeout has stalled */
+constexpr int PROGRESS_MIN = 1024;
+constexpr int ERROR_MAX = 64 << 10;   /* bytes of an error's body that are read */
+constexpr int PAGE_MAX = 16 << 20;    /* bytes of a page of a listing */
+constexpr int REQUEST_MAX = 64 << 10; /* bytes of the headers, or of the URL */
 
 struct s3 {
     struct s3_url url;

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CREDENTIALS_FILE_MAX = 1 << 20 }; /* bytes */
+constexpr int CREDENTIALS_FILE_MAX = 1 << 20; /* bytes */
 
 static char *credentials_trim(char *text)
 {
@@ -39,7 +39,7 @@ static bool credentials_copy(char *to, size_t size, const char *value)
 
 static const char *const CREDENTIAL_NAMES[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
                                                "AWS_SESSION_TOKEN"};
-enum { CREDENTIAL_PARTS = 3 };
+constexpr int CREDENTIAL_PARTS = 3;
 
 static void credentials_find(char *text, const char *profile, const char *values[CREDENTIAL_PARTS])
 {

@@ -24,13 +24,11 @@
     "credentials for S3 are missing; give --credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The instance metadata service supplied none"
 /* clang-format on */
 
-enum {
-    ANSWER_MAX = 64 << 10, /* bytes of an answer, or of a token file */
-    LOCAL_CONNECT_S = 1,   /* outside a cloud, nothing answers at the metadata address */
-    REQUEST_S = 5,
-    RENEW_S = 600, /* longest time between two renewals, since a role can be replaced */
-    RETRY_S = 30,  /* longest pause after a failed renewal */
-};
+constexpr int ANSWER_MAX = 64 << 10; /* bytes of an answer, or of a token file */
+constexpr int LOCAL_CONNECT_S = 1;   /* outside a cloud, nothing answers at the metadata address */
+constexpr int REQUEST_S = 5;
+constexpr int RENEW_S = 600; /* longest time between two renewals, since a role can be replaced */
+constexpr int RETRY_S = 30;  /* longest pause after a failed renewal */
 
 const char *s3_variable(const char *name, const char *otherwise)
 {

@@ -6,7 +6,7 @@
 #include <ctype.h>
 #include <string.h>
 
-enum { SIGNED_TEXT_MAX = 1 << 16 }; /* bytes */
+constexpr int SIGNED_TEXT_MAX = 1 << 16; /* bytes */
 
 void s3_put_encoded(struct buf *out, const char *text)
 {

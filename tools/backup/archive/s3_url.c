@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { TIMEOUT_DEFAULT = 15, TIMEOUT_MAX = 3600 }; /* seconds */
+/* seconds */
+constexpr int TIMEOUT_DEFAULT = 15;
+constexpr int TIMEOUT_MAX = 3600;
 
 /* Copies a text without the slashes at its end. False: it is empty, too long, or has a character
  * that is not allowed. */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { S3_KEY_SIZE = 1025 }; /* bytes, with the NUL */
+constexpr int S3_KEY_SIZE = 1025; /* bytes, with the NUL */
 
 /* Skips `text` and what is before it. *before gets those bytes. */
 static bool xml_skip_past(struct cur *c, const char *text, struct cur *before)

@@ -5,7 +5,7 @@
 
 #include "protocol/base/buf.h"
 
-enum { S3_TOKEN_SIZE = 4096 }; /* bytes */
+constexpr int S3_TOKEN_SIZE = 4096; /* bytes */
 
 struct s3_error {
     char code[64], message[256]; /* printable; "": the answer has none */

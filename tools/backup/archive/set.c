@@ -18,11 +18,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    STEP_S = 180,  /* seconds that a member may need for a step */
-    SILENT_S = 20, /* the same for one whose program does not report */
-    CLEAN_UP_S = 5 /* seconds to wait for the deletion of the notes after a failure */
-};
+constexpr int STEP_S = 180;   /* seconds that a member may need for a step */
+constexpr int SILENT_S = 20;  /* the same for one whose program does not report */
+constexpr int CLEAN_UP_S = 5; /* seconds to wait for the deletion of the notes after a failure */
 
 struct setting_up {
     struct node *node;

@@ -9,11 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    ROUNDS_MAX = 5,
-    LIST_THREADS = 16, /* a description is small, so the round trips take the time */
-    GTIDS_SHOWN = 300  /* bytes in a message */
-};
+constexpr int ROUNDS_MAX = 5;
+constexpr int LIST_THREADS = 16; /* a description is small, so the round trips take the time */
+constexpr int GTIDS_SHOWN = 300; /* bytes in a message */
 
 /* ---- damage ---- */
 

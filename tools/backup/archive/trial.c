@@ -19,7 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ABANDONED_S = 300 /* seconds after which a trial that stays at one step is ended */ };
+constexpr int ABANDONED_S = 300; /* seconds after which a trial that stays at one step is ended */
 
 static char *note_name(const struct push *p, uint64_t node)
 {

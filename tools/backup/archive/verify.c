@@ -10,7 +10,7 @@
 
 #include <inttypes.h>
 
-enum { VERIFY_THREADS = 8 };
+constexpr int VERIFY_THREADS = 8;
 
 static int verify_segments(struct archive *a, struct surveyed_file *file, struct errmsg *em)
 {

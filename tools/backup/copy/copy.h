@@ -63,7 +63,7 @@ bool dump_await_load(struct dumping *g);
 
 /* ---- copy_definitions.c ---- */
 
-enum { DUMP_SCRIPT_MAX = 1 << 30 }; /* bytes */
+constexpr int DUMP_SCRIPT_MAX = 1 << 30; /* bytes */
 
 /* Makes two scripts: one to load before the rows, including the accounts, and one after them. */
 bool dump_read_definitions(struct copy *c, struct dumping *g, struct buf *before,

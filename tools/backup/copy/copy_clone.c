@@ -23,14 +23,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    POLL_MS = 250,
-    RESTART_S = 3600,
-    END_S = 60, /* for a CLONE to end after KILL, or after its server has gone silent */
-    PLUGIN_IN_USE = 1883,
-    NO_SUPERVISOR = 3707,
-    PLUGIN_MISSING = 3870
-};
+constexpr int POLL_MS = 250;
+constexpr int RESTART_S = 3600;
+constexpr int END_S = 60; /* for a CLONE to end after KILL, or after its server has gone silent */
+constexpr int PLUGIN_IN_USE = 1883;
+constexpr int NO_SUPERVISOR = 3707;
+constexpr int PLUGIN_MISSING = 3870;
 
 /* Each copy holds this lock on its donor. So no other one removes the plugin meanwhile. */
 #define DONOR_LOCK "donor"

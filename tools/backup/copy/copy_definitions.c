@@ -19,7 +19,9 @@
 #include <ctype.h>
 #include <string.h>
 
-enum { HA_ERR_NOT_A_TABLE = 130, ER_NO_SUCH_TABLE = 1146, ER_VIEW_INVALID = 1356 };
+constexpr int HA_ERR_NOT_A_TABLE = 130;
+constexpr int ER_NO_SUCH_TABLE = 1146;
+constexpr int ER_VIEW_INVALID = 1356;
 
 #define IS_MYSQL " = CAST('mysql' AS BINARY)"
 #define IS_COPIED(schema) \

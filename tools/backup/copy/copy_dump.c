@@ -29,13 +29,11 @@
 
 #include <string.h>
 
-enum {
-    POLL_MS = 200,
-    SOURCE_IDLE_S = 2, /* a locked donor ends our connection if it is idle for so long */
-    REPLICA_IDLE_S = 120,
-    LONG_STATEMENT_WAIT_S = 10, /* for long statements on the donor to end */
-    DROP_S = 3600,              /* timeout of DROP DATABASE */
-};
+constexpr int POLL_MS = 200;
+constexpr int SOURCE_IDLE_S = 2; /* a locked donor ends our connection if it is idle for so long */
+constexpr int REPLICA_IDLE_S = 120;
+constexpr int LONG_STATEMENT_WAIT_S = 10; /* for long statements on the donor to end */
+constexpr int DROP_S = 3600;              /* timeout of DROP DATABASE */
 
 /* The dump's connection to the donor holds a lock with this name and its own id. */
 #define DUMP_LOCK "holdfast_dump_"

@@ -17,7 +17,7 @@
     "no dump can copy %s exactly: it has a JSON document with a value that text cannot represent, such as a date or a DECIMAL. Build the replica with XtraBackup"
 /* clang-format on */
 
-enum { TABLE_WAIT_S = 600 }; /* timeout for a table that another session has locked */
+constexpr int TABLE_WAIT_S = 600; /* timeout for a table that another session has locked */
 
 #define TABLES_WITH_ROWS \
     "FROM information_schema.TABLES WHERE " HAS_OWN_ROWS " AND TABLE_SCHEMA" IS_USER_SCHEMA

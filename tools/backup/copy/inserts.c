@@ -5,12 +5,10 @@
 
 #include <string.h>
 
-enum {
-    ROW_MAX = 1 << 30,        /* bytes; no server has a larger max_allowed_packet */
-    STATEMENT_SIZE = 1 << 19, /* an INSERT ends with the row that reaches this size */
-    ROW_WAIT_MS = 200,
-    ROW_TIMEOUT_S = 600
-};
+constexpr int ROW_MAX = 1 << 30;        /* bytes; no server has a larger max_allowed_packet */
+constexpr int STATEMENT_SIZE = 1 << 19; /* an INSERT ends with the row that reaches this size */
+constexpr int ROW_WAIT_MS = 200;
+constexpr int ROW_TIMEOUT_S = 600;
 
 /* ---- values ---- */
 

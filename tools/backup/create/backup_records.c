@@ -10,11 +10,10 @@
 
 #include <sys/random.h>
 
-enum {
-    CONFIRM_S = 300,
-    STANDSTILL_S = 600, /* without progress of the archive, after which a backup gives up */
-    ERROR_MAX = 399     /* bytes that the cluster stores */
-};
+constexpr int CONFIRM_S = 300;
+/* without progress of the archive, after which a backup gives up */
+constexpr int STANDSTILL_S = 600;
+constexpr int ERROR_MAX = 399; /* bytes that the cluster stores */
 
 /* the lease of this process */
 static struct {
@@ -65,7 +64,7 @@ static void backup_records_default_file(const char **file, const char *of_nodes,
 
 static bool backup_records_read_keys(struct run *r, struct backup_place *place)
 {
-    enum { NEEDS_PRIVILEGE = 1227 };
+    constexpr int NEEDS_PRIVILEGE = 1227;
     LOCAL_RESULT(rows);
     struct attempt attempt = run_attempt(r);
     if (backup_records_query(r, "SHOW ARCHIVE KEYS", &rows)) {
@@ -145,7 +144,8 @@ static size_t backup_records_find_row(const struct result *rows, const char *id)
  * server has one id for each second. */
 static bool backup_records_new_id(struct run *r, uint32_t server_id, char id[BACKUP_ID_SIZE])
 {
-    enum { ATTEMPTS = 20, PAUSE_MS = 250 };
+    constexpr int ATTEMPTS = 20;
+    constexpr int PAUSE_MS = 250;
     LOCAL_RESULT(rows);
     for (int i = 0; i < ATTEMPTS; i++) {
         backup_records_query(r, "SHOW NEW BACKUP ID", &rows);

@@ -23,9 +23,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum {
-    CATALOG_S = 600 /* for a query over all tables */
-};
+constexpr int CATALOG_S = 600; /* for a query over all tables */
 
 /* Without an account, MariaDB's default for the server's own user is tried first: the backup tool
  * runs as that user, and so cannot authenticate as root through the socket. */

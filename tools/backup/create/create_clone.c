@@ -24,7 +24,7 @@
 
 #define RESERVE_MIN (UINT64_C(256) << 20)
 #define RESERVE_MAX (UINT64_C(10) << 30)
-enum { OPEN_FOLDERS = 8 };
+constexpr int OPEN_FOLDERS = 8;
 
 static const char *staging_parent(const struct creation *c)
 {

@@ -7,7 +7,7 @@
 #include "tools/backup/create/private_server.h"
 #include "tools/backup/create/transfer.h"
 
-enum { CREATE_POLL_MS = 100 };
+constexpr int CREATE_POLL_MS = 100;
 
 struct creation {
     struct run *r;

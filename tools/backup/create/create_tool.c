@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #define MARIADB_BACKUP "mariadb-backup mariabackup"
-enum { SCAN_S = 600 }; /* for the server to read one binlog file */
+constexpr int SCAN_S = 600; /* for the server to read one binlog file */
 
 bool create_check_tool(struct creation *c)
 {

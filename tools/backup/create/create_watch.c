@@ -11,7 +11,8 @@
 #include <errno.h>
 #include <fcntl.h>
 
-enum { SOURCE_LOCK_S = 3, REPLICA_LOCK_S = 10 };
+constexpr int SOURCE_LOCK_S = 3;
+constexpr int REPLICA_LOCK_S = 10;
 
 bool create_watch(struct creation *c)
 {

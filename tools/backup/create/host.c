@@ -31,7 +31,7 @@ static const struct host_item {
     {"assume", ITEM_TEXT, offsetof(struct backup_host, assumed)},
     {"wait", ITEM_TEXT, offsetof(struct backup_host, wait)},
 };
-enum { N_ITEMS = sizeof ITEMS / sizeof *ITEMS };
+constexpr int N_ITEMS = sizeof ITEMS / sizeof *ITEMS;
 
 static const char **host_field(struct backup_host *host, const struct host_item *item)
 {

@@ -23,7 +23,7 @@
 #define HEURISTIC "--tc-heuristic-recover"
 #define VALUE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:;,"
 
-enum { NO_TIMEOUT_S = 2147483 }; /* the highest wait_timeout that all servers accept */
+constexpr int NO_TIMEOUT_S = 2147483; /* the highest wait_timeout that all servers accept */
 
 static const char FIXED_OPTIONS[] =
     /* isolation */

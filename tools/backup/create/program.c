@@ -24,7 +24,9 @@
     "Landlock is not available (it needs Linux 5.19, and must be enabled). The programs that read the archive are not confined to their directory: they can use all files of their user"
 /* clang-format on */
 
-enum { LOG_LINE_MAX = 64 << 10, LINES_SHOWN = 4, LINE_SHOWN_MAX = 400 };
+constexpr int LOG_LINE_MAX = 64 << 10;
+constexpr int LINES_SHOWN = 4;
+constexpr int LINE_SHOWN_MAX = 400;
 
 struct program {
     char name[64];

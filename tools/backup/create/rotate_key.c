@@ -18,7 +18,7 @@
 #include <errno.h>
 #include <sys/random.h>
 
-enum { MEMBERS_S = 60 };
+constexpr int MEMBERS_S = 60;
 
 /* Returns the current key; NULL after a failure. */
 static const struct cipher *rotate_key_load(struct run *r, const struct backup_place *place,

@@ -17,7 +17,9 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-enum { DEPTH_MAX = 64, TRIES = 20, PAUSE_US = 100000 };
+constexpr int DEPTH_MAX = 64;
+constexpr int TRIES = 20;
+constexpr int PAUSE_US = 100000;
 
 const char *scratch_default_parent(void)
 {

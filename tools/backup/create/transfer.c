@@ -17,7 +17,9 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-enum { THREADS_MIN = 4, THREADS_MAX = 8, PIPE_BYTES = 1 << 20 };
+constexpr int THREADS_MIN = 4;
+constexpr int THREADS_MAX = 8;
+constexpr int PIPE_BYTES = 1 << 20;
 
 /* In memory that both processes share. */
 struct transfer_report {

@@ -19,11 +19,9 @@
     "the cluster has recorded none of the backups in the archive. holdfast backup list --from URL shows them; if you trust one, name its id"
 /* clang-format on */
 
-enum {
-    SERVER_SPACE = 200 << 20, /* bytes for the redo log and temporary files */
-    SPACE_MIN = 8 << 20,      /* bytes; with less, the disk counts as full */
-    REASONS_SHOWN = 4
-};
+constexpr int SERVER_SPACE = 200 << 20; /* bytes for the redo log and temporary files */
+constexpr int SPACE_MIN = 8 << 20;      /* bytes; with less, the disk counts as full */
+constexpr int REASONS_SHOWN = 4;
 
 /* The lease has a run of its own, because a restore points r->node at a temporary node. */
 struct unpack_lease {

@@ -21,7 +21,8 @@
 
 #define OPTION_FILE "backup-my.cnf"
 
-enum { POLL_MS = 50, OPEN_FOLDERS = 16 };
+constexpr int POLL_MS = 50;
+constexpr int OPEN_FOLDERS = 16;
 
 static const struct {
     const char *extractor, *preparer;

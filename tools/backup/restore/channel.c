@@ -46,14 +46,12 @@
 
 #define USER_PREFIX "restore_"
 
-enum {
-    PASSWORD_MAX = 32, /* the longest that a MySQL replica can store */
-    RANDOM_DIGITS = 6,
-    SLOW_S = 600,    /* more time for statements that wait for the server's disk */
-    NEXT_NODE_S = 3, /* seconds without a connection, after which another node is tried */
-    GIVE_UP_S = 60,  /* without a connection to any node */
-    POLL_US = 50000
-};
+constexpr int PASSWORD_MAX = 32; /* the longest that a MySQL replica can store */
+constexpr int RANDOM_DIGITS = 6;
+constexpr int SLOW_S = 600;    /* more time for statements that wait for the server's disk */
+constexpr int NEXT_NODE_S = 3; /* seconds without a connection, after which another node is tried */
+constexpr int GIVE_UP_S = 60;  /* without a connection to any node */
+constexpr int POLL_US = 50000;
 
 /* ---- crashes ---- */
 
@@ -71,11 +69,13 @@ static bool read_binlog_files(struct run *r, struct server *s, struct result *fi
            server_query(r, s, "SHOW BINARY LOGS", files);
 }
 
+constexpr int ENCRYPTION_HEAD = 512;
+
 /* Is the last event of the file of this type? `size` is its size without a checksum. */
 static bool file_ends_with(struct run *r, struct server *s, const struct result *files, size_t row,
                            const char *type, size_t size)
 {
-    enum { CHECKSUM_BYTES = 4, ENCRYPTION_HEAD = 512 };
+    constexpr int CHECKSUM_BYTES = 4;
     LOCAL_BUF(name, RUN_TEXT_MAX);
     uint64_t end = strtoull(run_cell_in(r, files, row, "File_size"), nullptr, 10);
     end -= value_is_yes(rows_cell_or(files, row, "Encrypted", "")) ? ENCRYPTION_HEAD : 0;
@@ -98,7 +98,7 @@ static bool file_ends_with(struct run *r, struct server *s, const struct result 
  * each restart may have been a crash. */
 static bool has_crashed_since(struct run *r, struct server *s, uint64_t started, uint64_t file)
 {
-    enum { ROTATE_POSITION = 8 /* bytes before the name of the next file */ };
+    constexpr int ROTATE_POSITION = 8; /* bytes before the name of the next file */
     LOCAL_RESULT(files);
     if (server_start_time(r, s) == started) {
         return false;

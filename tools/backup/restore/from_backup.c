@@ -30,7 +30,7 @@
     "backup %s is from version %s, but the source had been upgraded to %s as of the recovery target. The older server may apply that binlog differently, for example with other default collations"
 /* clang-format on */
 
-enum { UPLOAD_S = 60 }; /* for the archive to advance, in addition to archive_interval */
+constexpr int UPLOAD_S = 60; /* for the archive to advance, in addition to archive_interval */
 
 struct backup_restore {
     struct restore x;

@@ -43,7 +43,8 @@
     "%u transactions after %s are not later than --until, and are not restored. They were committed after it, but the source logs when a statement began"
 /* clang-format on */
 
-enum { LOOK_AHEAD = 1000 /* transactions */, GTIDS_SHOWN = 500 /* bytes */ };
+constexpr int LOOK_AHEAD = 1000; /* transactions */
+constexpr int GTIDS_SHOWN = 500; /* bytes */
 
 struct walk {
     struct restore *x;

@@ -21,7 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAMES_MAX = 256 << 20 /* bytes of each list of names */ };
+constexpr int NAMES_MAX = 256 << 20; /* bytes of each list of names */
 
 /* A name in a list is a database and a table, each with a NUL. */
 struct table_name {

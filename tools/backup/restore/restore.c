@@ -27,7 +27,7 @@
     "XA RECOVER lists them; end each with XA COMMIT or XA ROLLBACK"
 /* clang-format on */
 
-enum { IDLE_MAX_S = 2147483 }; /* the highest wait_timeout that all servers accept */
+constexpr int IDLE_MAX_S = 2147483; /* the highest wait_timeout that all servers accept */
 
 static bool restore_check_options(struct run *r, const struct restore_options *o)
 {

@@ -11,7 +11,8 @@
 #include <limits.h>
 #include <unistd.h>
 
-enum { RESTORE_SHOWN = 3 /* transactions on each side of the point */, RESTORE_USER_SIZE = 97 };
+constexpr int RESTORE_SHOWN = 3; /* transactions on each side of the point */
+constexpr int RESTORE_USER_SIZE = 97;
 
 #define IF_A_COPY \
     "If it is a copy of that server, start it with another server_id (MySQL: and without the file auto.cnf)"

@@ -11,13 +11,11 @@
 #include <stdio.h>
 #include <xxhash.h>
 
-enum {
-    NAME_CHARACTERS_MAX = 64,
-    LOCK_S = 10, /* the last statement of a killed command may still be running */
-    ER_UNKNOWN_DATABASE = 1049,
-    ER_TABLE_DENIED = 1142,
-    ER_UNKNOWN_TABLE = 1146
-};
+constexpr int NAME_CHARACTERS_MAX = 64;
+constexpr int LOCK_S = 10; /* the last statement of a killed command may still be running */
+constexpr int ER_UNKNOWN_DATABASE = 1049;
+constexpr int ER_TABLE_DENIED = 1142;
+constexpr int ER_UNKNOWN_TABLE = 1146;
 
 /* ---- checks ---- */
 

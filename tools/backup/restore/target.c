@@ -24,7 +24,7 @@
 #define MARKER_TEXT "holdfast restore has not completed this directory. Run the command again.\n"
 #define NEW_MARKER "holdfast-marker"
 
-enum { NAMES_MAX = 64 << 20 }; /* bytes */
+constexpr int NAMES_MAX = 64 << 20; /* bytes */
 
 /* Appends each name and a slash, the only character that a name cannot contain. */
 static bool target_list(struct run *r, const char *path, struct buf *names)

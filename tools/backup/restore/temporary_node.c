@@ -32,8 +32,9 @@
 /* The node's user may have no access to the directories above its own. */
 #define OWN_DIR "/proc/self/cwd/."
 
-enum { START_S = 600 /* the node reads its newest file first */, POLL_US = 10000 };
-enum { CACHE_BYTES = 256 << 20 };
+constexpr int START_S = 600; /* the node reads its newest file first */
+constexpr int POLL_US = 10000;
+constexpr int CACHE_BYTES = 256 << 20;
 
 /* ---- addresses ---- */
 

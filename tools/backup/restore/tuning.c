@@ -11,7 +11,8 @@
 #include <string.h>
 
 /* With fewer cores, parallel appliers are slower than a single one. */
-enum { PARALLEL_FROM_CORES = 4, WORKERS_MAX = 16 };
+constexpr int PARALLEL_FROM_CORES = 4;
+constexpr int WORKERS_MAX = 16;
 
 #define NOTE_SPANS_DOMAINS "_z" /* a part of the note that stands for no setting */
 #define VALUE_CHARACTERS "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -36,7 +37,9 @@ static const struct setting {
     {{"innodb_flush_log_at_trx_commit"}, nullptr},
     {{"replica_parallel_workers", "slave_parallel_workers"}, nullptr},
 };
-enum { N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS, SEMI_SYNC_ROW = 2, LOG_FLUSH_ROW = 7 };
+constexpr int N_SETTINGS = sizeof SETTINGS / sizeof *SETTINGS;
+constexpr int SEMI_SYNC_ROW = 2;
+constexpr int LOG_FLUSH_ROW = 7;
 
 /* Returns the name that this server uses, and the value. NULL: it lacks the setting. */
 static const char *setting_find(const struct result *variables, const struct setting *setting,

@@ -35,7 +35,8 @@
 #include <unistd.h>
 
 /* Bytes: the largest packet that is accepted, and the size of one read from the socket. */
-enum { PACKET_MAX = 64 << 20, READ_SIZE = 65536 };
+constexpr int PACKET_MAX = 64 << 20;
+constexpr int READ_SIZE = 65536;
 
 struct conn {
     int fd;

@@ -19,7 +19,7 @@ struct binlog_dump;
 struct conn;
 struct feed_message;
 
-enum { CONN_IP_SIZE = 64 }; /* bytes of a numeric address of any family */
+constexpr int CONN_IP_SIZE = 64; /* bytes of a numeric address of any family */
 
 /* The strings are needed only during conn_open. */
 struct conn_opts {

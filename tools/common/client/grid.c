@@ -9,7 +9,8 @@
 #include <stdarg.h>
 #include <string.h>
 
-enum { GAP = 2 /* blanks between two columns */, CELL_MAX = 64 << 20 /* bytes */ };
+constexpr int GAP = 2;             /* blanks between two columns */
+constexpr int CELL_MAX = 64 << 20; /* bytes */
 
 void grid_free(struct grid *grid)
 {

@@ -8,7 +8,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/wire/result.h"
 
-enum { GRID_WIDTH = 100 /* characters of a line */ };
+constexpr int GRID_WIDTH = 100; /* characters of a line */
 
 struct grid {
     const char *const *titles; /* in lower case */

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { SUBJECT_MAX = 25 }; /* bytes of "node N" */
+constexpr int SUBJECT_MAX = 25; /* bytes of "node N" */
 
 /* The gravest comes first. Every kind that affects the verdict needs a row. $ is the subject, and
  * is only for a node. */
@@ -65,7 +65,7 @@ static const struct headline {
     {PROBLEM_no_proof, "no recent probe has shown that commits wait"},
     {PROBLEM_disk_slow, "the disk of $ is slow"},
 };
-enum { N_HEADLINES = sizeof HEADLINES / sizeof *HEADLINES };
+constexpr int N_HEADLINES = sizeof HEADLINES / sizeof *HEADLINES;
 
 /* A newer node may report a kind that has no row here. */
 static size_t headline_rank(const char *kind)

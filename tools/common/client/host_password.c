@@ -22,7 +22,7 @@
 /* With the account's name, a link cannot make root send the password of another account. */
 #define HEADING "# The password of %s on the nodes, since its last rotation.\n"
 
-enum { FILE_MAX = 4096 + READ_AT_ONCE }; /* bytes */
+constexpr int FILE_MAX = 4096 + READ_AT_ONCE; /* bytes */
 
 /* Returns NULL for any other account than that of a host. */
 static char *host_password_path(const struct node *node)

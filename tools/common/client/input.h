@@ -8,7 +8,7 @@
 
 /* bytes that input_read_all reads at once; `text` needs room for as many, even at the end of the
  * file */
-enum { READ_AT_ONCE = 4096 };
+constexpr int READ_AT_ONCE = 4096;
 
 /* Appends everything that can be read. Returns 0, E_TOOBIG, or E_IO with errno. */
 int input_read_all(int fd, struct buf *text);

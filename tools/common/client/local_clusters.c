@@ -22,7 +22,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-enum { NAMES_SHOWN = 8 /* in an error message */ };
+constexpr int NAMES_SHOWN = 8; /* in an error message */
 
 static const char SUFFIX[] = ".conf";
 

@@ -9,7 +9,8 @@
 #include "protocol/admin/token.h"
 #include "protocol/base/env.h"
 
-enum { LOCAL_NAME_SIZE = 64, LOCAL_PATH_SIZE = 1024 };
+constexpr int LOCAL_NAME_SIZE = 64;
+constexpr int LOCAL_PATH_SIZE = 1024;
 
 struct local_cluster {
     char name[LOCAL_NAME_SIZE];

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ANSWER_S = 10 /* seconds for each answer */ };
+constexpr int ANSWER_S = 10; /* seconds for each answer */
 
 struct inquiry {
     const struct local_cluster *cluster;

@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CA_MAX = 1 << 20 }; /* bytes of a file with certificates */
+constexpr int CA_MAX = 1 << 20; /* bytes of a file with certificates */
 
 enum tls_mode tls_choice_mode(const struct tls_choice *choice)
 {

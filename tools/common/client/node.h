@@ -12,7 +12,7 @@
 #include "tools/common/client/report.h"
 #include "tools/common/client/rows.h"
 
-enum { NODE_ADDRS_MAX = 16 };
+constexpr int NODE_ADDRS_MAX = 16;
 
 /* How a connection uses TLS, as options give it. */
 struct tls_choice {

@@ -16,7 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CELL_SIZE = 400, COLUMNS = 9 };
+constexpr int CELL_SIZE = 400;
+constexpr int COLUMNS = 9;
 
 struct summary {
     const char *name;

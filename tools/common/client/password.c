@@ -28,7 +28,7 @@ static void password_catch_signal(int number)
 }
 
 static const int SIGNALS[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGTSTP};
-enum { NSIGNALS = sizeof SIGNALS / sizeof SIGNALS[0] };
+constexpr int NSIGNALS = sizeof SIGNALS / sizeof SIGNALS[0];
 
 /* Waits until there is something to read. Signals can arrive only during this wait, so one that
  * came a moment earlier is noticed too. */
@@ -157,7 +157,7 @@ int password_make(char password[64])
     /* The kinds take turns. So each occurs eight times, and no word of a dictionary can occur. */
     static const char *const kinds[] = {"ABCDEFGHIJKLMNOPQRSTUVWXYZ", "0123456789",
                                         "abcdefghijklmnopqrstuvwxyz", "-_.+"};
-    enum { LENGTH = 32 }; /* the longest password that CHANGE MASTER takes; 117 random bits */
+    constexpr int LENGTH = 32; /* the longest password that CHANGE MASTER takes; 117 random bits */
     uint32_t random[LENGTH];
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
         return E_IO;

@@ -4,7 +4,7 @@
 
 #include "protocol/base/err.h"
 
-enum { PASSWORD_SIZE = 1024 }; /* bytes, with the NUL */
+constexpr int PASSWORD_SIZE = 1024; /* bytes, with the NUL */
 
 /* Reads a password. If there is a terminal, it prints "prompt: " there, and does not echo the
  * input. Otherwise it reads the next line of standard input, unless the command needs that for

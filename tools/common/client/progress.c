@@ -10,13 +10,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    WIDTH = 79, /* characters of the line on a terminal */
-    BAR = 20,
-    TEXT_SIZE = 1024,
-    FIRST_LINE_S = 1, /* without a terminal: work that ends sooner prints nothing */
-    NEXT_LINE_S = 10
-};
+constexpr int WIDTH = 79; /* characters of the line on a terminal */
+constexpr int BAR = 20;
+constexpr int TEXT_SIZE = 1024;
+constexpr int FIRST_LINE_S = 1; /* without a terminal: work that ends sooner prints nothing */
+constexpr int NEXT_LINE_S = 10;
 
 static bool is_shown;
 static double began; /* the first call of progress_show after other output; 0: there was none */

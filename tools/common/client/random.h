@@ -7,7 +7,7 @@
 
 #include <sys/random.h>
 
-enum { RANDOM_BYTES_MAX = 32 };
+constexpr int RANDOM_BYTES_MAX = 32;
 
 /* Writes n random bytes as hexadecimal digits, and a NUL. Returns an enum outcome. */
 static inline int random_hex(char *text, size_t n)

@@ -17,7 +17,7 @@
 /* clang-format on */
 
 /* A new token may take this many seconds to reach a follower. */
-enum { UNKNOWN_S = 1 };
+constexpr int UNKNOWN_S = 1;
 
 static int token_find_member(struct node *node, struct new_token *made)
 {

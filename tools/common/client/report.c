@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MESSAGE_MAX = 64 << 10 }; /* bytes */
+constexpr int MESSAGE_MAX = 64 << 10; /* bytes */
 
 static struct {
     char text[MESSAGE_MAX]; /* what does not fit is dropped */

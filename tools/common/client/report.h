@@ -23,7 +23,7 @@ enum outcome outcome_of(enum error_name name);
 
 /* The names of the errors or checks that an error sums up, such as the reasons against each
  * candidate. Each name is a constant string and is listed once, so all names fit. */
-enum { CAUSES_MAX = 400 };
+constexpr int CAUSES_MAX = 400;
 struct causes {
     const char *names[CAUSES_MAX];
     size_t n;

@@ -37,7 +37,7 @@ void status_source_text(struct buf *b, unsigned indent, const struct result *sta
                         const struct result *replica);
 void status_source_json(struct json *j, const struct result *status, const struct result *replica);
 
-enum { STATUS_TITLE_WIDTH = 15 /* characters before the value in a line "title: value" */ };
+constexpr int STATUS_TITLE_WIDTH = 15; /* characters before the value in a line "title: value" */
 
 void status_json_writes(struct json *j, const struct result *status); /* the object "writes" */
 

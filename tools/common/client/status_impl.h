@@ -4,7 +4,7 @@
 
 #include "tools/common/client/status.h"
 
-enum { TIME_SIZE = 32 };
+constexpr int TIME_SIZE = 32;
 
 /* A part of the status, which has its own statement. */
 struct part {

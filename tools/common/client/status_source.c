@@ -35,7 +35,7 @@ static const struct {
     {"Last_IO_Errno", "Last_IO_Errno", "error number", "error_number", true},
     {"Executed_Gtid_Set", "Gtid_IO_Pos", "GTIDs", "gtid_executed", false},
 };
-enum { N_COLUMNS = sizeof COLUMNS / sizeof *COLUMNS };
+constexpr int N_COLUMNS = sizeof COLUMNS / sizeof *COLUMNS;
 
 /* NULL: the server has no such column. */
 static const char *source_column(const struct result *replica, size_t i)

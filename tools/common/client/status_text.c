@@ -19,12 +19,10 @@
 #include <string.h>
 #include <time.h>
 
-enum {
-    SCREEN_WIDTH = 80,
-    PARAGRAPH_SIZE = 16384,
-    CELL_SIZE = 320,
-    RECENT_S = 24 * 3600 /* a finished source change is mentioned for this long */
-};
+constexpr int SCREEN_WIDTH = 80;
+constexpr int PARAGRAPH_SIZE = 16384;
+constexpr int CELL_SIZE = 320;
+constexpr int RECENT_S = 24 * 3600; /* a finished source change is mentioned for this long */
 
 /* Appends a paragraph. Its first line is indented by `indent`, and the others by `hanging`. */
 PRINTF_LIKE(5)

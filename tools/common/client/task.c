@@ -10,7 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-enum { STACK_BYTES = 8 << 20 }; /* as much as the main thread usually has */
+constexpr int STACK_BYTES = 8 << 20; /* as much as the main thread usually has */
 
 struct task {
     void (*work)(void *arg);

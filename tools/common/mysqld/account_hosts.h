@@ -5,7 +5,7 @@
 
 #include "tools/common/procedure/server.h"
 
-enum { ACCOUNT_HOST_SIZE = 256 }; /* max bytes of a host name */
+constexpr int ACCOUNT_HOST_SIZE = 256; /* max bytes of a host name */
 
 /* Returns false if the list has that host already, or the run has failed. */
 bool account_hosts_add(struct run *r, struct buf *hosts, const char *host);

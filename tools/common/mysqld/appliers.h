@@ -9,7 +9,8 @@ struct applier_stall {
     uint64_t gtids; /* a checksum */
     double since;
 };
-enum { APPLIER_STALL_S = 5, CLONE_ATTEMPTS = 4 };
+constexpr int APPLIER_STALL_S = 5;
+constexpr int CLONE_ATTEMPTS = 4;
 /* Parallel appliers can deadlock with CLONE: DDL waits for CLONE, CLONE waits for prepared
  * transactions, and those wait for the DDL to commit first. MySQL gives up only after five minutes.
  * Call this repeatedly. True: the appliers have waited for each other for another APPLIER_STALL_S.

@@ -18,10 +18,8 @@
     "To let them return without the cluster: holdfast source release"
 /* clang-format on */
 
-enum {
-    ARM_S = 2, /* clients are waiting, and a guard that restarts is back sooner */
-    GUARD_S = 5
-};
+constexpr int ARM_S = 2; /* clients are waiting, and a guard that restarts is back sooner */
+constexpr int GUARD_S = 5;
 
 bool barrier_plugin_is_loaded(struct run *r, struct server *s)
 {
@@ -33,7 +31,7 @@ bool barrier_plugin_is_loaded(struct run *r, struct server *s)
 /* The library has no plugin of this name, so the statement always fails, and changes nothing. */
 bool barrier_plugin_is_missing(struct run *r, struct server *s)
 {
-    enum { CANNOT_OPEN_LIBRARY = 1126 };
+    constexpr int CANNOT_OPEN_LIBRARY = 1126;
     struct attempt attempt = run_attempt(r);
     bool is_missing =
         run_ok(r) &&
@@ -65,11 +63,13 @@ static struct barrier_answer barrier_ask(struct run *r, const char *sql)
         .is_settled = value_is_yes(rows_text(&r->rows, 0, BARRIER_Settled))};
 }
 
+constexpr int SOON_MS = 2;
+constexpr int LATER_MS = 50;
+
 /* Repeats the wish until it is settled, or the time is over. Returns the last answer. */
 static struct barrier_answer barrier_wish(struct run *r, const char *scope, uint32_t server_id,
                                           const char *verb, double seconds)
 {
-    enum { SOON_MS = 2, LATER_MS = 50 };
     LOCAL_STR(sql) = mem_printf("ALTER %sBARRIER %" PRIu32 " %s", scope, server_id, verb);
     struct barrier_answer answer = {.is_settled = true};
     double began = clock_seconds();

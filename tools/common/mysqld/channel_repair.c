@@ -33,21 +33,20 @@
     "the replication files of %s are damaged, and %s. holdfast replica rejoin %s resets them, but its relay log may have transactions that the cluster is missing"
 /* clang-format on */
 
-enum { CHANGE_S = 60 }; /* timeout of the statements between STOP and START, which write to disk */
+/* timeout of the statements between STOP and START, which write to disk */
+constexpr int CHANGE_S = 60;
 
 /* Error numbers of the servers. Since 8.0, MySQL's replica status has numbers of its own. */
-enum {
-    ACCESS_DENIED = 1045,
-    NOT_CONFIGURED = 1200,
-    MASTER_INFO = 1201,
-    RELAY_LOG_INIT = 1380,
-    RELAY_LOG_READ = 1594,
-    CONNECTION_METADATA_INIT = 1871,
-    APPLIER_METADATA_INIT = 1872,
-    STATUS_FATAL = 13117,
-    STATUS_RELAY_LOG_READ = 13121,
-    STATUS_APPLIER_METADATA_INIT = 13124
-};
+constexpr int ACCESS_DENIED = 1045;
+constexpr int NOT_CONFIGURED = 1200;
+constexpr int MASTER_INFO = 1201;
+constexpr int RELAY_LOG_INIT = 1380;
+constexpr int RELAY_LOG_READ = 1594;
+constexpr int CONNECTION_METADATA_INIT = 1871;
+constexpr int APPLIER_METADATA_INIT = 1872;
+constexpr int STATUS_FATAL = 13117;
+constexpr int STATUS_RELAY_LOG_READ = 13121;
+constexpr int STATUS_APPLIER_METADATA_INIT = 13124;
 
 /* ---- what the cluster remembers ---- */
 
@@ -128,14 +127,16 @@ bool channel_is_unreadable(const struct server *s)
 
 bool channel_has_met_leftover(const struct server *s)
 {
-    enum { ER_SCHEMA_DIR_EXISTS = 3678, ER_SCHEMA_DIR_UNKNOWN = 3681 };
+    constexpr int ER_SCHEMA_DIR_EXISTS = 3678;
+    constexpr int ER_SCHEMA_DIR_UNKNOWN = 3681;
     return s->apply_failed &&
            (s->sql_errno == ER_SCHEMA_DIR_EXISTS || s->sql_errno == ER_SCHEMA_DIR_UNKNOWN);
 }
 
 bool channel_has_lost_to_client(const struct server *s)
 {
-    enum { LOCK_WAIT_TIMEOUT = 1205, DEADLOCK = 1213 };
+    constexpr int LOCK_WAIT_TIMEOUT = 1205;
+    constexpr int DEADLOCK = 1213;
     return s->apply_failed && (s->sql_errno == LOCK_WAIT_TIMEOUT || s->sql_errno == DEADLOCK);
 }
 

@@ -14,21 +14,19 @@
 #include <stdlib.h>
 
 /* The phases of a drain, in ms from its beginning. */
-enum {
-    PROXY_MS = 200,   /* the proxy may still send new connections */
-    REQUEST_MS = 550, /* an idle session may be between two statements of one request */
-    DRAIN_MS = 900    /* open transactions may finish */
-};
+constexpr int PROXY_MS = 200;   /* the proxy may still send new connections */
+constexpr int REQUEST_MS = 550; /* an idle session may be between two statements of one request */
+constexpr int DRAIN_MS = 900;   /* open transactions may finish */
 
-enum {
-    LOOK_MS = 20,
-    /* INNODB_TRX returns its previous rows unless nobody has read it for 100 ms. */
-    TRANSACTIONS_MS = 105,
-    KILLING_MS = 100, /* one list of sessions is used for this long, because it becomes stale */
-    LONG_IDLE_S = 2,  /* a session that has been idle for this long is not serving a request */
-    KILL_LONG_S = 10,
-    ROLLBACK_S = 20
-};
+constexpr int LOOK_MS = 20;
+/* INNODB_TRX returns its previous rows unless nobody has read it for 100 ms. */
+constexpr int TRANSACTIONS_MS = 105;
+/* one list of sessions is used for this long, because it becomes stale */
+constexpr int KILLING_MS = 100;
+/* a session that has been idle for this long is not serving a request */
+constexpr int LONG_IDLE_S = 2;
+constexpr int KILL_LONG_S = 10;
+constexpr int ROLLBACK_S = 20;
 
 /* The cluster's own account has no fixed name, but it reads the binlog. */
 #define IS_APPLICATION \

@@ -14,7 +14,7 @@
 
 bool cluster_account_check_commits_return(struct run *r, struct server *s)
 {
-    enum { RECONNECT_S = 2 };
+    constexpr int RECONNECT_S = 2;
     struct semi_sync_counters counters = semi_sync_count(r, s);
     /* The cluster may be connecting anew. */
     for (double end = clock_seconds() + RECONNECT_S;

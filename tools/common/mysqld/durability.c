@@ -7,7 +7,8 @@
 
 #include <string.h>
 
-enum { RESTORE_S = 60, EMERGENCY_S = 2 };
+constexpr int RESTORE_S = 60;
+constexpr int EMERGENCY_S = 2;
 
 struct required_value {
     const char *name, *value;

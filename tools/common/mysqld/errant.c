@@ -24,13 +24,13 @@
 #include <strings.h>
 #include <unistd.h>
 
-enum {
-    SILENT_S = 10,       /* a server that sends nothing for this long is taken to hang */
-    SET_MAX = 64 << 20,  /* max bytes of a GTID set, or of the statements that fill it in */
-    FILL_AT_ONCE = 1000, /* transactions, so that the checks of other servers are not held up */
-    /* our server_id in the dump; a part of the process id is added */
-    SERVER_ID = 4000000000u >> 1
-};
+constexpr int SILENT_S = 10; /* a server that sends nothing for this long is taken to hang */
+/* max bytes of a GTID set, or of the statements that fill it in */
+constexpr int SET_MAX = 64 << 20;
+/* transactions, so that the checks of other servers are not held up */
+constexpr int FILL_AT_ONCE = 1000;
+/* our server_id in the dump; a part of the process id is added */
+constexpr int SERVER_ID = 4000000000u >> 1;
 
 struct reading {
     struct run *r;

@@ -47,7 +47,8 @@ struct own_event {
 /* Returns false if it wants no more events. */
 typedef bool own_visit(void *arg, const struct own_event *event);
 
-enum { ERRANT_GLANCE_S = 10 }; /* for callers that must not be held up; see also ERRANT_READ_S */
+/* for callers that must not be held up; see also ERRANT_READ_S */
+constexpr int ERRANT_GLANCE_S = 10;
 
 /* Calls `visit` for the events of the transactions that are in `own` and not in `known`, in their
  * order. An error means that some of them could not be read. */

@@ -28,7 +28,7 @@
     "Each known server has new accounts, and the old ones are dropped. Gates replace their passwords within seconds, and backup hosts within five minutes."
 /* clang-format on */
 
-enum { RECONNECT_S = 3 /* for the leader to read the binlog again, with a new account */ };
+constexpr int RECONNECT_S = 3; /* for the leader to read the binlog again, with a new account */
 
 static bool is_made_by_holdfast(const char *user)
 {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { NAMED_MAX = 2000 }; /* max bytes of GTIDs in a line of text */
+constexpr int NAMED_MAX = 2000; /* max bytes of GTIDs in a line of text */
 
 /* After a crash, the binlog of a MariaDB replica may have transactions that InnoDB has lost. Its
  * position as a replica is stored in InnoDB, so it tells what the tables really have. */

@@ -77,7 +77,7 @@ struct gtid_set *missing_rows_imported(struct run *r)
 
 bool missing_rows_put_imported(struct run *r, const struct server *s, struct buf *gtids)
 {
-    enum { NAMED_MAX = 150 }; /* bytes of GTIDs */
+    constexpr int NAMED_MAX = 150; /* bytes of GTIDs */
     LOCAL_GTIDS(lacking) = missing_rows_imported(r);
     if (!s->has || gtid_set_subtract(lacking, s->has) || gtid_set_is_empty(lacking)) {
         return false;

@@ -20,7 +20,8 @@
     "session %s on %s was killed, but still runs and may hold the lock that the applier waits for. Restart that server if this persists"
 /* clang-format on */
 
-enum { ER_NO_SUCH_THREAD = 1094, KILLED_S = 10 };
+constexpr int ER_NO_SUCH_THREAD = 1094;
+constexpr int KILLED_S = 10;
 
 #define OTHER_ACCOUNTS \
     CLIENT_SESSIONS " AND CAST(USER AS BINARY) <> CAST(SUBSTRING_INDEX(USER(), '@', 1) AS BINARY)"
@@ -74,7 +75,7 @@ bool read_only_stop_all_writes(struct run *r, struct server *s)
 static bool kill_with(struct run *r, struct server *s, const char *statement,
                       const struct result *ids, double until)
 {
-    enum { BATCH = 100 };
+    constexpr int BATCH = 100;
     for (size_t at = 0; at < ids->nrows && clock_seconds() < until && run_check_interrupt(r);) {
         size_t queued = 0;
         for (; queued < BATCH && at < ids->nrows; at++) {
@@ -123,7 +124,7 @@ bool read_only_end_sessions(struct run *r, struct server *s, unsigned seconds)
 
 bool read_only_free_connections(struct run *r, struct server *s)
 {
-    enum { NEEDED = 20 }; /* by the nodes, to promote a server and to follow it */
+    constexpr int NEEDED = 20; /* by the nodes, to promote a server and to follow it */
     if (value_is_yes(server_value(
             r, s,
             "SELECT COUNT(*) + %d > @@max_connections FROM information_schema.PROCESSLIST WHERE USER <> 'system user'",

@@ -89,7 +89,8 @@ bool replica_has_unapplied(const struct server *s)
  * the last copy of commits that have returned. */
 static bool replica_confirm_relay_log(struct run *r, struct server *s)
 {
-    enum { NAMED_MAX = 200, ACK_S = 1 };
+    constexpr int NAMED_MAX = 200;
+    constexpr int ACK_S = 1;
     LOCAL_BUF(named, RUN_TEXT_MAX);
     LOCAL_GTIDS(only) = replica_unapplied(s);
     LOCAL_GTIDS(cut) = changes_find_cut(run_changes(r), s->received, r->held);
@@ -486,7 +487,8 @@ static bool replica_move_to_catch_up(struct run *r, struct server *s, struct cat
  * with each node that is tried. */
 static bool replica_misses_node(const struct server *s, struct catch_up *c)
 {
-    enum { CONNECT_S = 4, DOUBLINGS = 6 };
+    constexpr int CONNECT_S = 4;
+    constexpr int DOUBLINGS = 6;
     double now = clock_seconds();
     if (s->read_position != c->read_position || c->received_at < c->pointed_at) {
         c->read_position = s->read_position;

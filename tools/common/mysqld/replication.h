@@ -6,7 +6,7 @@
 #include "tools/common/procedure/node_addresses.h"
 
 /* MySQL's SOURCE_RETRY_COUNT: a replica must not give up while all nodes are down. */
-enum { RETRY_FOR_EVER = 1000000 };
+constexpr int RETRY_FOR_EVER = 1000000;
 
 bool replica_start(struct run *r, struct server *s);
 bool replica_start_applier(struct run *r, struct server *s);

@@ -19,11 +19,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    ITEM_BYTES = 9, /* at most: the sign, seven digits and a comma */
-    RENEW_S = 60,   /* the time of an unchanged list is stored this often */
-    LIST_S = 60     /* additional seconds for a query that reads all events */
-};
+constexpr int ITEM_BYTES = 9; /* at most: the sign, seven digits and a comma */
+constexpr int RENEW_S = 60;   /* the time of an unchanged list is stored this often */
+constexpr int LIST_S = 60;    /* additional seconds for a query that reads all events */
 static_assert(SCHEDULED_EVENTS_MAX * ITEM_BYTES + 1024 < SQL_TEXT_MAX, "the list is one statement");
 
 #define EVENT_SUM "CONV(CRC32(CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)), 10, 36)"

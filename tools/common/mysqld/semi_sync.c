@@ -10,8 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FOLLOW_S = 10 };    /* timeout for the cluster to begin following a server */
-enum { HANDSHAKE_S = 40 }; /* the same without an error: a distant leader needs many round trips */
+constexpr int FOLLOW_S = 10; /* timeout for the cluster to begin following a server */
+/* the same without an error: a distant leader needs many round trips */
+constexpr int HANDSHAKE_S = 40;
 
 /* Returns s->plugin, and asks for it if nobody has. That overwrites r->rows, as all steps here do.
  */

@@ -13,7 +13,7 @@ bool semi_sync_install(struct run *r, struct server *s);
 
 /* The variables that make commits wait for ACKs, in the order in which they are set. */
 enum { SEMI_SYNC_WAIT_POINT, SEMI_SYNC_NO_REPLICA, SEMI_SYNC_TIMEOUT, SEMI_SYNC_ENABLED };
-enum { SEMI_SYNC_VARIABLES = SEMI_SYNC_ENABLED + 1 };
+constexpr int SEMI_SYNC_VARIABLES = SEMI_SYNC_ENABLED + 1;
 
 struct semi_sync_settings {
     struct {

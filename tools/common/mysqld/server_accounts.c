@@ -28,13 +28,11 @@
 #include <string.h>
 #include <sys/random.h>
 
-enum {
-    LOCK_WAIT_S = 5,
-    PROOF_S = 5,    /* for every voter to apply the new credential, and log in with it */
-    SESSIONS_S = 2, /* for the nodes to close their sessions of the old accounts */
-    ER_NONEXISTING_GRANT = 1141,
-    ER_LOCK_WAIT_TIMEOUT = 1205
-};
+constexpr int LOCK_WAIT_S = 5;
+constexpr int PROOF_S = 5;    /* for every voter to apply the new credential, and log in with it */
+constexpr int SESSIONS_S = 2; /* for the nodes to close their sessions of the old accounts */
+constexpr int ER_NONEXISTING_GRANT = 1141;
+constexpr int ER_LOCK_WAIT_TIMEOUT = 1205;
 
 /* The accounts that a server is to have. */
 struct account_set {

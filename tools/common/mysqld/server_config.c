@@ -14,11 +14,9 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    TEXT_MAX = 64 << 20, /* max bytes of a file */
-    INCLUDE_DEPTH = 10,  /* max nesting of !include */
-    FILES_MAX = 500      /* files that include each other would take exponential time */
-};
+constexpr int TEXT_MAX = 64 << 20; /* max bytes of a file */
+constexpr int INCLUDE_DEPTH = 10;  /* max nesting of !include */
+constexpr int FILES_MAX = 500;     /* files that include each other would take exponential time */
 
 static char *config_trim(char *text)
 {
@@ -70,7 +68,7 @@ static const struct config_option {
     {"rpl_semi_sync_slave_enabled", SWITCH, MEMBER(semi_sync_slave)},
     {"persisted_globals_load", SWITCH, MEMBER(persisted_globals_load)},
 };
-enum { N_KEPT = sizeof KEPT / sizeof *KEPT };
+constexpr int N_KEPT = sizeof KEPT / sizeof *KEPT;
 
 bool server_config_is_on(const char *value, bool unset)
 {

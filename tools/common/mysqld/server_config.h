@@ -11,7 +11,7 @@
 /* The name of each file that belongs to the gate (tools/ha/gate) contains this. */
 #define GATE_NAME "holdfast-gate"
 
-enum { SERVER_VALUE_SIZE = 24 }; /* bytes of a number or a switch, with its NUL */
+constexpr int SERVER_VALUE_SIZE = 24; /* bytes of a number or a switch, with its NUL */
 
 /* In all members, "" means: not set. */
 struct server_config {

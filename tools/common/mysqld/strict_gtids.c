@@ -4,7 +4,10 @@
 #include "tools/common/mysqld/replication.h"
 #include "tools/common/procedure/known_servers.h"
 
-enum { ER_GTID_STRICT_OUT_OF_ORDER = 1950, ER_PRIOR_COMMIT_FAILED = 1964, PASS_S = 5, NEXT_S = 60 };
+constexpr int ER_GTID_STRICT_OUT_OF_ORDER = 1950;
+constexpr int ER_PRIOR_COMMIT_FAILED = 1964;
+constexpr int PASS_S = 5;
+constexpr int NEXT_S = 60;
 
 bool strict_gtids_apply(struct run *r, struct server *s, struct policy policy)
 {

@@ -26,7 +26,7 @@
 
 /* Each waiting commit occupies a session, and MySQL allows no more sessions than this. More
  * transactions therefore mean that some of them have returned. */
-enum { TRANSACTIONS_MAX = 100000 };
+constexpr int TRANSACTIONS_MAX = 100000;
 
 struct tail_reading {
     const char *file;

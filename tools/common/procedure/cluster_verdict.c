@@ -8,7 +8,7 @@
 
 /* For some seconds after the link has connected, the source still counts our own ended connections
  * as semi-sync replicas. The verdict is unknown meanwhile. */
-enum { SETTLE_S = 8 };
+constexpr int SETTLE_S = 8;
 
 static bool cluster_verdict_may_change(const struct problem_kind_row *kind)
 {

@@ -12,7 +12,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { KEEP_UP_MS = 500 /* for a node to apply the newest entries */, POLL_MS = 10 };
+constexpr int KEEP_UP_MS = 500; /* for a node to apply the newest entries */
+constexpr int POLL_MS = 10;
 
 bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes)
 {

@@ -6,7 +6,7 @@
 
 #include "tools/common/procedure/server.h"
 
-enum { NODES_MAX = 48 }; /* members, and former addresses */
+constexpr int NODES_MAX = 48; /* members, and former addresses */
 
 struct node_place {
     char name[SERVER_NAME_SIZE]; /* host:port */

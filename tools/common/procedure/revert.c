@@ -60,7 +60,8 @@ bool revert_put_pending(const struct run *r, struct buf *lines)
  * refused statement is tried again for a while. */
 static void revert_on_server(struct run *r, struct server *s, const char *sql)
 {
-    enum { TRIES = 20, RETRY_US = 500000 };
+    constexpr int TRIES = 20;
+    constexpr int RETRY_US = 500000;
     struct attempt attempt = run_attempt(r);
     if (!s->conn) {
         server_reconnect(r, s);

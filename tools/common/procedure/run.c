@@ -29,13 +29,13 @@
     "Do holdfast and holdfastd have the same version? After an upgrade, restart the nodes"
 /* clang-format on */
 
-enum {
-    FIRST_LEADER_S = 3, /* seconds to wait for a leader, until a majority has answered once */
-    LEADER_S = 15,      /* seconds to wait for a leader after that */
-    CONNECT_TRIES = 3,  /* give up when the connection to the nodes has failed this often */
-    CA_MAX = 1 << 20,   /* bytes of a file with certificates */
-    DOCUMENT_MAX = 256 << 20
-};
+/* seconds to wait for a leader, until a majority has answered once */
+constexpr int FIRST_LEADER_S = 3;
+constexpr int LEADER_S = 15; /* seconds to wait for a leader after that */
+/* give up when the connection to the nodes has failed this often */
+constexpr int CONNECT_TRIES = 3;
+constexpr int CA_MAX = 1 << 20; /* bytes of a file with certificates */
+constexpr int DOCUMENT_MAX = 256 << 20;
 
 static const int SIGNALS[] = {SIGINT, SIGTERM, SIGHUP};
 
@@ -498,9 +498,12 @@ struct waiting run_begin_wait(const struct run *r, double seconds)
                             .timeout = r->options.wait ? r->options.wait : seconds};
 }
 
+/* clients may be waiting, so look often at first */
+constexpr int SOON_MS = 4;
+constexpr int LATER_MS = 100;
+
 bool run_wait(struct run *r, struct waiting *w, const char *what, ...)
 {
-    enum { SOON_MS = 4, LATER_MS = 100 }; /* clients may be waiting, so look often at first */
     double waited = clock_seconds() - w->began;
     LOCAL_BUF(text, RUN_TEXT_MAX);
     BUF_FORMAT(&text, what);

@@ -20,15 +20,15 @@
 #define MSG_NO_ANSWER \
     "no answer within %u s to %.*s%s (if the server is only slow, raise --timeout)"
 
-enum {
-    SHOWN_SQL = 120,     /* bytes of a statement in an error */
-    CATALOG_S = 600,     /* extra time for reading the definitions of all tables */
-    LOCK_MS = 200,       /* timeout of one attempt to get a lock; clients wait meanwhile */
-    LOCK_TRIES = 3,      /* attempts to get such a lock */
-    LOCK_PAUSE_MS = 500, /* pause between two attempts */
-    STOP_S = 600, /* timeout of STOP REPLICA, which waits for the transactions being applied */
-    HALF_TRANSACTION_S = 65 /* STOP REPLICA waits a minute for the rest of a transaction */
-};
+constexpr int SHOWN_SQL = 120; /* bytes of a statement in an error */
+constexpr int CATALOG_S = 600; /* extra time for reading the definitions of all tables */
+constexpr int LOCK_MS = 200;   /* timeout of one attempt to get a lock; clients wait meanwhile */
+constexpr int LOCK_TRIES = 3;  /* attempts to get such a lock */
+constexpr int LOCK_PAUSE_MS = 500; /* pause between two attempts */
+/* timeout of STOP REPLICA, which waits for the transactions being applied */
+constexpr int STOP_S = 600;
+/* STOP REPLICA waits a minute for the rest of a transaction */
+constexpr int HALF_TRANSACTION_S = 65;
 
 /* ---- statements ---- */
 
@@ -214,7 +214,7 @@ static void server_switch_logs(struct run *r, struct server *s, bool on)
  * that has become writable meanwhile. */
 static bool server_send_change(struct run *r, struct server *s, const char *sql)
 {
-    enum { ER_OPTION_PREVENTS_STATEMENT = 1290 };
+    constexpr int ER_OPTION_PREVENTS_STATEMENT = 1290;
     LOCAL_RESULT(answer);
     struct attempt attempt = run_attempt(r);
     if (server_send(r, s, sql, &r->rows)) {
@@ -491,7 +491,7 @@ struct gtid_set *server_own_gtids(const struct server *s)
  * tells two starts apart that are only a second from each other. */
 uint64_t server_start_time(struct run *r, struct server *s)
 {
-    enum { TRIES = 10 };
+    constexpr int TRIES = 10;
     uint64_t now = 0, before = 1, uptime = 0;
     for (unsigned i = 0; i < TRIES && now != before && run_ok(r); i++) {
         before = strtoull(server_value(r, s, "SELECT UNIX_TIMESTAMP()"), nullptr, 10);
@@ -749,7 +749,7 @@ bool server_lock_quickly(struct run *r, struct server *s, const char *sql)
 bool server_check_clients_go_on(struct run *r, struct server *s, const char *table,
                                 const char *work)
 {
-    enum { LOCK_WAIT_TIMEOUT = 1205 };
+    constexpr int LOCK_WAIT_TIMEOUT = 1205;
     struct attempt attempt = run_attempt(r);
     if (run_ok(r) && !server_ask(r, s, "SELECT NOW() FROM %s LIMIT 0", table) &&
         r->failure.number == LOCK_WAIT_TIMEOUT) {

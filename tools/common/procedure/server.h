@@ -10,8 +10,9 @@
 #include "protocol/dialect/dialect.h"
 #include "tools/common/procedure/run.h"
 
-enum { SERVER_PORT = 3306, SERVER_NAME_SIZE = 300 };
-enum { SERVER_IDLE_S = 86400 }; /* wait_timeout of a new session */
+constexpr int SERVER_PORT = 3306;
+constexpr int SERVER_NAME_SIZE = 300;
+constexpr int SERVER_IDLE_S = 86400; /* wait_timeout of a new session */
 
 #define GATE_LOCAL_USER "holdfast_gate" /* the account of a gate on its own server */
 #define GATE_LOCAL_ACCOUNT "'" GATE_LOCAL_USER "'@'localhost'"
@@ -147,7 +148,8 @@ bool server_list_catalog(struct run *r, struct server *s, const char *sql, struc
 /* Makes the server end each later SELECT of this session after so long, with one of the following
  * errors. Unlike --timeout, that keeps the connection. 0: no limit. */
 bool server_limit_selects(struct run *r, struct server *s, unsigned seconds);
-enum { MARIADB_SELECT_TIMED_OUT = 1969, MYSQL_SELECT_TIMED_OUT = 3024 };
+constexpr int MARIADB_SELECT_TIMED_OUT = 1969;
+constexpr int MYSQL_SELECT_TIMED_OUT = 3024;
 /* For a statement of any length. It is not printed, and its answer goes to `answer`. */
 bool server_query(struct run *r, struct server *s, const char *sql, struct result *answer);
 /* The same in two steps. After a successful server_begin, call server_poll until it returns true,

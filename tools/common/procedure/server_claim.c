@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { WAIT_S = 3, FORCE_S = 60, POLL_MS = 5 };
+constexpr int WAIT_S = 3;
+constexpr int FORCE_S = 60;
+constexpr int POLL_MS = 5;
 
 struct lock_name server_lock_name(const struct run *r, const char *purpose)
 {

@@ -29,8 +29,9 @@
     "%s refused the login: %s. Check the password, and that the account exists for this host; a replica that lags may not have a new account yet"
 /* clang-format on */
 
-enum { PASSWORD_FILE_MAX = 8192 }; /* bytes */
-enum { QUICK_CONNECT_MS = 2000, CA_MAX = 1 << 20 };
+constexpr int PASSWORD_FILE_MAX = 8192; /* bytes */
+constexpr int QUICK_CONNECT_MS = 2000;
+constexpr int CA_MAX = 1 << 20;
 
 struct login_target {
     char address[SERVER_NAME_SIZE];

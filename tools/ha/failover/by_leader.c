@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { RESULT_S = 120 }; /* in addition to --wait */
+constexpr int RESULT_S = 120; /* in addition to --wait */
 
 static enum drill_state leader_job_state(struct run *r)
 {

@@ -21,14 +21,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    LOOK_MS = 2,
-    /* Once a candidate is fit, the others get at least this long after the start: */
-    PATIENCE_S = 1,
-    PREFERRED_PATIENCE_S = 5, /* one with a higher priority, or a better host */
-    PLANNED_PATIENCE_S = 10,  /* in a switchover, while clients still write */
-    FINISH_S = 2 /* for a side run that may have stopped its server's replication for a moment */
-};
+constexpr int LOOK_MS = 2;
+/* Once a candidate is fit, the others get at least this long after the start: */
+constexpr int PATIENCE_S = 1;
+constexpr int PREFERRED_PATIENCE_S = 5; /* one with a higher priority, or a better host */
+constexpr int PLANNED_PATIENCE_S = 10;  /* in a switchover, while clients still write */
+/* for a side run that may have stopped its server's replication for a moment */
+constexpr int FINISH_S = 2;
 
 /* ---- one server ---- */
 
@@ -63,7 +62,7 @@ static void candidate_measure(struct run *r, const struct inspection *in, struct
 /* The cluster restarts a channel to move or tune it. That is no reason to refuse a switchover. */
 static void candidate_await_connection(struct run *r, struct server *s)
 {
-    enum { CONNECT_S = 5 };
+    constexpr int CONNECT_S = 5;
     if (run_ok(r) && s->receives && !s->connected && !s->io_error[0]) {
         replica_await_running(r, s, CONNECT_S);
     }

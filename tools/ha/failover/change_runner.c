@@ -40,19 +40,20 @@
 #include <string.h>
 #include <sys/random.h>
 
-enum {
-    /* switchover: seconds for the new source to apply the last transactions, while clients cannot
-     * write */
-    LAST_BIT_S = 3,
-    /* failover: the same; the new source had caught up before, unless the change was forced */
-    CATCH_UP_S = 10,
-    HOOK_S =
-        1, /* switchover: seconds to wait for the hook; later the leader opens the old source */
-    XA_MS = 300,   /* switchover: for prepared XA transactions to end, after writes have stopped */
-    RESTORE_S = 3, /* for a job to restore the chosen server; the leader's rejoin can do it later */
-    RESTORE_HUNG_S = 1, /* the same if it has missed its deadline, and the next one is waiting */
-    REPLICATES_S = 5    /* switchover: seconds for the old source to connect to a node */
-};
+/* switchover: seconds for the new source to apply the last transactions, while clients cannot
+ * write */
+constexpr int LAST_BIT_S = 3;
+/* failover: the same; the new source had caught up before, unless the change was forced */
+constexpr int CATCH_UP_S = 10;
+/* switchover: seconds to wait for the hook; later the leader opens the old source */
+constexpr int HOOK_S = 1;
+/* switchover: for prepared XA transactions to end, after writes have stopped */
+constexpr int XA_MS = 300;
+/* for a job to restore the chosen server; the leader's rejoin can do it later */
+constexpr int RESTORE_S = 3;
+/* the same if it has missed its deadline, and the next one is waiting */
+constexpr int RESTORE_HUNG_S = 1;
+constexpr int REPLICATES_S = 5; /* switchover: seconds for the old source to connect to a node */
 
 static bool change_is_at(const struct change_runner *c, enum source_change_step step)
 {
@@ -118,7 +119,7 @@ static void change_await_xa(struct run *r, struct server *s)
  * so it ends as soon as the old source is lost. */
 static void change_await_hook(struct change_runner *c)
 {
-    enum { LOOK_MS = 20 };
+    constexpr int LOOK_MS = 20;
     struct run *r = c->r;
     const char *state = nullptr;
     while (!r->options.dry_run && server_ask(r, &c->old, "DO 1") && run_read_status(r) &&

@@ -7,7 +7,7 @@
 #include "tools/common/procedure/server.h"
 
 /* The deadline for the steps before "final", if something else can be done after it. */
-enum { CHANGE_S = 6 };
+constexpr int CHANGE_S = 6;
 
 struct change_runner {
     struct run *r;

@@ -31,16 +31,14 @@
     "Make sure that %s is down, and cannot restart or be reached by clients"
 /* clang-format on */
 
-enum {
-    CATCH_UP_S = 600, /* for a candidate to apply all that it lacks */
-    DUMP_S = 1,       /* if no candidate has caught up by then, their dumps are ended */
-    STALLED_S = 2,    /* how long the best candidate may wait for a lock of its clients */
-    PREFERRED_S = 1,  /* a candidate that has caught up waits this long for a better one */
-    /* The others are left alone unless the best one needs longer to catch up, or for its change. */
-    OTHERS_MS = 200,
-    OTHERS_IN_CHANGE_MS = 2000,
-    SLOW_CHANGE_FACTOR = 4 /* a change takes about as long as two inspections */
-};
+constexpr int CATCH_UP_S = 600; /* for a candidate to apply all that it lacks */
+constexpr int DUMP_S = 1;       /* if no candidate has caught up by then, their dumps are ended */
+constexpr int STALLED_S = 2;    /* how long the best candidate may wait for a lock of its clients */
+constexpr int PREFERRED_S = 1; /* a candidate that has caught up waits this long for a better one */
+/* The others are left alone unless the best one needs longer to catch up, or for its change. */
+constexpr int OTHERS_MS = 200;
+constexpr int OTHERS_IN_CHANGE_MS = 2000;
+constexpr int SLOW_CHANGE_FACTOR = 4; /* a change takes about as long as two inspections */
 
 struct failover_run {
     struct run *r;
@@ -163,7 +161,8 @@ static bool catch_up_may_begin(const struct failover_run *p, const struct candid
 /* A backup, a dump or any client of a replica can hold a lock that its applier needs. */
 static void catch_up_work(struct run *r, struct candidate *c, void *arg)
 {
-    enum { SOON_MS = 4, LATER_MS = 100 };
+    constexpr int SOON_MS = 4;
+    constexpr int LATER_MS = 100;
     const struct failover_run *p = arg;
     struct catch_up progress = {.may_point = true};
     bool has_ended_backups = false, has_ended_dumps = false;

@@ -37,7 +37,7 @@
 /* clang-format on */
 
 /* A longer wait for the cluster fails the run. The leader logs that, and repeats the run. */
-enum { CATCH_UP_S = 10 };
+constexpr int CATCH_UP_S = 10;
 
 static bool reopen_is_read_only(struct run *r, struct server *s)
 {
@@ -220,7 +220,7 @@ static bool reopen_restarted(struct run *r, struct server *s)
         known_server_checked(r, s);
     }
     if (run_ok(r) && k.status.data == DATA_CRASHED && may_open) {
-        enum { ADVICE_S = 2 }; /* no failover can begin while this job runs */
+        constexpr int ADVICE_S = 2; /* no failover can begin while this job runs */
         struct attempt attempt = run_attempt(r);
         if (server_limit_selects(r, s, ADVICE_S) && compare_has_unsafe_tables(r, s)) {
             report_warn(

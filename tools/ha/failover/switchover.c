@@ -24,11 +24,10 @@
     "unless its option file has read_only = ON, %s accepts writes again after a restart, and the new source would not have them"
 /* clang-format on */
 
-enum {
-    CONNECT_S = 3,       /* for a new leader to connect to the source */
-    CATCH_UP_S = 5,      /* for the new source to nearly catch up, before anything is changed */
-    LONG_STATEMENT_S = 2 /* a statement that has run this long would delay read_only */
-};
+constexpr int CONNECT_S = 3; /* for a new leader to connect to the source */
+/* for the new source to nearly catch up, before anything is changed */
+constexpr int CATCH_UP_S = 5;
+constexpr int LONG_STATEMENT_S = 2; /* a statement that has run this long would delay read_only */
 
 static bool switchover_read_cluster(struct run *r)
 {

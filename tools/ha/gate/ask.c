@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ATTEMPT_S = 2 }; /* timeout of a connect, and of an answer */
+constexpr int ATTEMPT_S = 2; /* timeout of a connect, and of an answer */
 
 /* A node is tried where the feeder has last reached it, so that no name server is needed. Its name
  * may have moved, so the attempts to connect to it alternate between the two. */

@@ -27,16 +27,14 @@
 #include <string.h>
 #include <sys/syscall.h>
 
-enum {
-    LOOK_MS = 100,
-    LIST_MS = 1000,    /* between two reads of the list of nodes */
-    CONNECT_MS = 2000, /* for a connect and its login */
-    RETRY_FIRST_MS = 20,
-    RETRY_MAX_MS = 500,
-    LOOKUP_PAUSES = 10, /* failing lookups take at most a tenth of the time */
-    DENIED_MS = 5000,   /* the longest pause after a refused login, which the node logs */
-    KILL_MS = 2000      /* a server that is not the source may hold a group for this long */
-};
+constexpr int LOOK_MS = 100;
+constexpr int LIST_MS = 1000;    /* between two reads of the list of nodes */
+constexpr int CONNECT_MS = 2000; /* for a connect and its login */
+constexpr int RETRY_FIRST_MS = 20;
+constexpr int RETRY_MAX_MS = 500;
+constexpr int LOOKUP_PAUSES = 10; /* failing lookups take at most a tenth of the time */
+constexpr int DENIED_MS = 5000;   /* the longest pause after a refused login, which the node logs */
+constexpr int KILL_MS = 2000; /* a server that is not the source may hold a group for this long */
 
 struct feeder;
 

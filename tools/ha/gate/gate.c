@@ -42,16 +42,14 @@
     "holdfast gate override --data-dir %s"
 /* clang-format on */
 
-enum {
-    DYING_S = 10,        /* a killed server keeps its locks until its memory has been freed */
-    REPLICA_WAIT_S = 3,  /* without a majority, a server starts after this time, */
-    SOURCE_WAIT_S = 20,  /* or after this, if its binlog ends with its own transactions */
-    EAGER_S = 5,         /* for this time the gate asks often: a failover takes less */
-    EAGER_US = 50000,    /* pause between two attempts in that time, */
-    PATIENT_US = 500000, /* and after it */
-    PROGRESS_S = 30,     /* between two lines that say what the gate waits for */
-    REFUSAL_MAX = 400    /* max bytes of the reason that the cluster stores */
-};
+constexpr int DYING_S = 10; /* a killed server keeps its locks until its memory has been freed */
+constexpr int REPLICA_WAIT_S = 3;  /* without a majority, a server starts after this time, */
+constexpr int SOURCE_WAIT_S = 20;  /* or after this, if its binlog ends with its own transactions */
+constexpr int EAGER_S = 5;         /* for this time the gate asks often: a failover takes less */
+constexpr int EAGER_US = 50000;    /* pause between two attempts in that time, */
+constexpr int PATIENT_US = 500000; /* and after it */
+constexpr int PROGRESS_S = 30;     /* between two lines that say what the gate waits for */
+constexpr int REFUSAL_MAX = 400;   /* max bytes of the reason that the cluster stores */
 
 struct gate {
     struct run *r;

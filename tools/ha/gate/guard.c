@@ -33,16 +33,14 @@
 
 #include <string.h>
 
-enum {
-    ASK_MS = 500,     /* between two questions */
-    DENIED_MS = 5000, /* the same after a refused login, which the node logs */
-    REPORTS_MAX = 20, /* of one write, while the server cannot be taken offline */
-    SILENCE_S = 2,    /* without a majority, before the syncs are restored */
-    EXPIRE_S = 60,    /* between two looks for expired files */
-    NODES_S = 10,     /* between two renewals of the list of nodes, except on the source */
-    PASSWORD_S = 3,   /* the guard asks this often whether to replace its password */
-    LOOK_MS = 100     /* between two looks at the server's binlog */
-};
+constexpr int ASK_MS = 500;     /* between two questions */
+constexpr int DENIED_MS = 5000; /* the same after a refused login, which the node logs */
+constexpr int REPORTS_MAX = 20; /* of one write, while the server cannot be taken offline */
+constexpr int SILENCE_S = 2;    /* without a majority, before the syncs are restored */
+constexpr int EXPIRE_S = 60;    /* between two looks for expired files */
+constexpr int NODES_S = 10;   /* between two renewals of the list of nodes, except on the source */
+constexpr int PASSWORD_S = 3; /* the guard asks this often whether to replace its password */
+constexpr int LOOK_MS = 100;  /* between two looks at the server's binlog */
 
 static void guard_obey(struct asker *a, const struct local_server *s, const struct local_process *p,
                        const struct standing *state)

@@ -330,7 +330,8 @@ static struct page *uninstall_find_barrier(struct run *r, const struct installat
  * that to the cluster, and still delivers the position for a group that is waiting. */
 static bool uninstall_disarm(struct run *r, const struct installation *in, struct page *page)
 {
-    enum { HELD_MS = 1000, PASS_S = 3 };
+    constexpr int HELD_MS = 1000;
+    constexpr int PASS_S = 3;
     if (barrier_read(page).is_armed && barrier_read(page).held_ms < HELD_MS) {
         run_say(r, "  disarm the barrier");
         if (r->options.dry_run) {

@@ -16,14 +16,13 @@
 #include "tools/ha/gate/local_barrier.h"
 #include "tools/ha/gate/relax.h"
 
-enum {
-    SILENCE_S = 2,     /* give up on the cluster if it has not answered for this time */
-    SWITCHOVER_S = 75, /* or if its attempts at a switchover take longer than this */
-    PROGRESS_S = 3,    /* say after this time what the stop is waiting for */
-    LOCAL_S = 2,       /* limit for the login, for read_only, and for the end of waiting commits */
-    POLL_US = 50000,
-    KILLED_MS = 5000 /* wait this long for the end of a killed server */
-};
+constexpr int SILENCE_S = 2;     /* give up on the cluster if it has not answered for this time */
+constexpr int SWITCHOVER_S = 75; /* or if its attempts at a switchover take longer than this */
+constexpr int PROGRESS_S = 3;    /* say after this time what the stop is waiting for */
+/* limit for the login, for read_only, and for the end of waiting commits */
+constexpr int LOCAL_S = 2;
+constexpr int POLL_US = 50000;
+constexpr int KILLED_MS = 5000; /* wait this long for the end of a killed server */
 
 /* A copy of the source's machine has the gate's password, and its stop would cause a switchover. In
  * doubt the server counts as the original, whose stop needs that switchover. */

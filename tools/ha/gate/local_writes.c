@@ -17,10 +17,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum {
-    BLOCK_SIZE = 32 << 10, /* bytes of a usual read */
-    EVENT_MAX = 4 << 20    /* bytes; a larger statement counts as a change without being read */
-};
+constexpr int BLOCK_SIZE = 32 << 10; /* bytes of a usual read */
+/* bytes; a larger statement counts as a change without being read */
+constexpr int EVENT_MAX = 4 << 20;
 
 /* The part of a file that was read last. */
 struct window {

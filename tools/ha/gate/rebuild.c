@@ -27,16 +27,15 @@
 #define INTERRUPTED "it was interrupted"
 #define RESTORED "restored"
 
-enum {
-    UNLOGGED_S = 1,
-    SOURCE_S = 600, /* for the new source to be healthy */
-    TAKEN_S = 30    /* for a request to be taken */
-};
+constexpr int UNLOGGED_S = 1;
+constexpr int SOURCE_S = 600; /* for the new source to be healthy */
+constexpr int TAKEN_S = 30;   /* for a request to be taken */
 
 /* The log consists of blocks. Each statement under way has one that begins with EXECUTE. */
 static bool rebuild_has_open_ddl_log(const struct local_server *s)
 {
-    enum { BLOCK = 4096, EXECUTE = 1 };
+    constexpr int BLOCK = 4096;
+    constexpr int EXECUTE = 1;
     LOCAL_STR(path) = server_config_path(s->dir, "ddl_recovery.log", "");
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     uint8_t type = 0;

@@ -24,14 +24,13 @@
 #define FOR_CHANNEL " FOR CHANNEL '" RECOVERY_CHANNEL "'"
 #define CA_FILE GATE_NAME ".ca" /* the server may be confined to its data directory */
 
-enum {
-    TEMPORARY_ID_BITS = 0x5a5a5a5a, /* a replica skips events that have its own server_id */
-    SLOW_S = 600,                   /* for a statement */
-    CONNECT_S = 5,
-    POLL_US = 50000,
-    NAMED_MAX = 120, /* bytes of GTIDs in a message */
-    NO_SUCH_CHANNEL = 3074
-};
+/* a replica skips events that have its own server_id */
+constexpr int TEMPORARY_ID_BITS = 0x5a5a5a5a;
+constexpr int SLOW_S = 600; /* for a statement */
+constexpr int CONNECT_S = 5;
+constexpr int POLL_US = 50000;
+constexpr int NAMED_MAX = 120; /* bytes of GTIDs in a message */
+constexpr int NO_SUCH_CHANNEL = 3074;
 
 struct recovery_run {
     struct run *r;

@@ -7,7 +7,7 @@
 
 void recovery_remove_leftovers(struct run *r, const struct local_server *s, struct leftovers *l)
 {
-    enum { APPLIER_S = 10 }; /* for an applier that has just met a leftover to stop */
+    constexpr int APPLIER_S = 10; /* for an applier that has just met a leftover to stop */
     LOCAL_SERVER(session);
     if (!l->has_crashed || !s->dialect.has_atomic_ddl ||
         (l->is_done && clock_seconds() > l->watch_until) ||

@@ -10,7 +10,8 @@
 #include <string.h>
 #include <sys/file.h>
 
-enum { RETRY_S = 1, LOCK_WAIT_S = 30 };
+constexpr int RETRY_S = 1;
+constexpr int LOCK_WAIT_S = 30;
 
 /* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. Any user
  * who can read the data directory could lock that, so the lock is on a private file. */

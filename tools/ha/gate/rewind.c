@@ -54,13 +54,11 @@
     "this cluster has not promoted another server. If this one is its source, just start it; the cluster then takes its last transactions and acknowledges them"
 /* clang-format on */
 
-enum {
-    TEXT_MAX = 64 << 20, /* max bytes of a binlog index */
-    LOCK_WAIT_S = 3,     /* seconds to wait for the locks of a dying server */
-    EVENTS_LISTED = 200, /* list at most this many events */
-    TABLES_MAX = 2047,   /* max bytes of the list of tables that the cluster stores */
-    INFO_MAX = 120,      /* max bytes of an event's content in that list */
-};
+constexpr int TEXT_MAX = 64 << 20; /* max bytes of a binlog index */
+constexpr int LOCK_WAIT_S = 3;     /* seconds to wait for the locks of a dying server */
+constexpr int EVENTS_LISTED = 200; /* list at most this many events */
+constexpr int TABLES_MAX = 2047;   /* max bytes of the list of tables that the cluster stores */
+constexpr int INFO_MAX = 120;      /* max bytes of an event's content in that list */
 
 #define REBUILD \
     "\nNothing was changed. Start the server without clients, see what only it has (holdfast check HOST), and rebuild it: holdfast replica add HOST --replace"

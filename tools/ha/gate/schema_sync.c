@@ -11,10 +11,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-enum {
-    WRITEBACK_S = 60, /* the kernel has written older changes */
-    LOOK_PAUSES = 50  /* with many databases, looking takes at most 2% of the time */
-};
+constexpr int WRITEBACK_S = 60; /* the kernel has written older changes */
+constexpr int LOOK_PAUSES = 50; /* with many databases, looking takes at most 2% of the time */
 
 constexpr int RETRY_S = 1; /* after a child could not be started */
 

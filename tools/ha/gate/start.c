@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { INIT_FILE_MAX = 64 << 20 }; /* bytes */
+constexpr int INIT_FILE_MAX = 64 << 20; /* bytes */
 
 const char *const START_MODE_NAMES[START_MODES] = {[START_CLOSED] = "closed",
                                                    [START_READABLE] = "readable",

@@ -28,7 +28,7 @@
 #include <errno.h>
 #include <string.h>
 
-enum { TEXT_MAX = 1 << 20 }; /* bytes of the option file */
+constexpr int TEXT_MAX = 1 << 20; /* bytes of the option file */
 
 #define SECTION "# The rest applies only while the service is stopped.\n"
 /* The server's log shows this path. The option must not fail mysqld --help, which some units run

@@ -24,11 +24,9 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-enum {
-    LOOK_MS = 50,
-    HANG_LOOKS = 60, /* the feeder is replaced after this many looks without its pulse */
-    RESTART_MS = 250 /* a child is started at most once in this time */
-};
+constexpr int LOOK_MS = 50;
+constexpr int HANG_LOOKS = 60;  /* the feeder is replaced after this many looks without its pulse */
+constexpr int RESTART_MS = 250; /* a child is started at most once in this time */
 
 constexpr int BACKOFF_MAX_MS = 1000; /* between two attempts to start a child */
 

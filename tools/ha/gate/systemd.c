@@ -24,7 +24,7 @@
     "the configuration has the section %s, so the gate's options would also reach another server. Give each server its own file, and name it with --server-config FILE"
 /* clang-format on */
 
-enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
+constexpr int TEXT_MAX = 16 << 20; /* max bytes of a file */
 
 #define SERVICE ".service"
 #define HEADING "# Written by holdfast gate install. To remove it: holdfast gate uninstall\n"
@@ -69,7 +69,7 @@ static const struct field {
               FIELD("Credentials", credentials),
               FIELD("OptionFile", option_file),
               FIELD("IncludedFrom", included_from)};
-enum { N_FIELDS = sizeof FIELDS / sizeof *FIELDS };
+constexpr int N_FIELDS = sizeof FIELDS / sizeof *FIELDS;
 
 static char *directory_of(const char *path)
 {

@@ -21,7 +21,7 @@
 #define SYSTEMD_DIR "/etc/systemd/system"
 #define SYSTEMD_DROP_IN GATE_NAME ".conf"
 
-enum { UNIT_NAME_SIZE = 256 };
+constexpr int UNIT_NAME_SIZE = 256;
 
 /* All paths are absolute. */
 struct installation {

@@ -23,16 +23,15 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
-enum {
-    TEST_MS = 1000, /* between two tests, and between two samples of the I/O */
-    BINLOG_MS = 250,
-    EXPIRY_MS = 2000,
-    TEST_BYTES = 4096,
-    ROOM_BYTES = 1 << 20,    /* with less, the test may succeed while the server's writes fail */
-    SYNCING_BYTES = 1 << 20, /* between two samples */
-    SECTOR_BYTES = 512,
-    STATISTICS_MAX = 1 << 20 /* bytes */
-};
+constexpr int TEST_MS = 1000; /* between two tests, and between two samples of the I/O */
+constexpr int BINLOG_MS = 250;
+constexpr int EXPIRY_MS = 2000;
+constexpr int TEST_BYTES = 4096;
+/* with less, the test may succeed while the server's writes fail */
+constexpr int ROOM_BYTES = 1 << 20;
+constexpr int SYNCING_BYTES = 1 << 20; /* between two samples */
+constexpr int SECTOR_BYTES = 512;
+constexpr int STATISTICS_MAX = 1 << 20; /* bytes */
 
 static uint64_t monotonic_ms(void)
 {

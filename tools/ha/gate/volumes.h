@@ -9,10 +9,8 @@
 #include "protocol/policy/volume.h"
 #include "tools/server/host/local_server.h"
 
-enum {
-    VOLUME_TESTERS = VOLUME_USES + 1, /* the last one watches the binlog */
-    IO_SAMPLES = 8                    /* one is taken each second */
-};
+constexpr int VOLUME_TESTERS = VOLUME_USES + 1; /* the last one watches the binlog */
+constexpr int IO_SAMPLES = 8;                   /* one is taken each second */
 
 /* Only its tester writes this. Times are in milliseconds of the monotonic clock. */
 struct volume_test {

@@ -26,11 +26,9 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
-enum {
-    BY_SIGNAL = 128, /* a shell adds this to the number of a signal */
-    REQUEST_POLL_MS = 200,
-    GUARD_PAUSE_MS = 100 /* before a guard that has died is started again */
-};
+constexpr int BY_SIGNAL = 128; /* a shell adds this to the number of a signal */
+constexpr int REQUEST_POLL_MS = 200;
+constexpr int GUARD_PAUSE_MS = 100; /* before a guard that has died is started again */
 
 static const int STOP_SIGNALS[] = {SIGTERM, SIGINT, SIGQUIT};
 static const int OTHER_SIGNALS[] = {SIGCHLD, SIGHUP, SIGUSR1, SIGUSR2};

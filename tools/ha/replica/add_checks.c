@@ -21,7 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { NAMED_MAX = 300 }; /* max bytes of names, or of GTIDs, in a question */
+constexpr int NAMED_MAX = 300; /* max bytes of names, or of GTIDs, in a question */
 
 /* ---- the list of refusals ---- */
 
@@ -146,7 +146,7 @@ static bool recipient_check_identity(struct run *r, struct server *s, const stru
 static void (*const RECIPIENT_CHECKS[])(struct run *r, struct server *s) = {
     recipient_check_readers, recipient_check_replication, recipient_check_binlog,
     recipient_check_skips, recipient_check_acks};
-enum { N_RECIPIENT_CHECKS = sizeof RECIPIENT_CHECKS / sizeof *RECIPIENT_CHECKS };
+constexpr int N_RECIPIENT_CHECKS = sizeof RECIPIENT_CHECKS / sizeof *RECIPIENT_CHECKS;
 
 void add_check_recipient(struct run *r, struct server *s, const struct known_server *k)
 {

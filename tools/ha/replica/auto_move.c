@@ -28,12 +28,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    UNSEEN_MS = 900,    /* for a replica that has just connected to appear in its node's list */
-    REPAIR_PAUSE_S = 1, /* between two repairs */
-    DOUBLINGS = 6,      /* both times double so often while the remedy does not help */
-    REPAIR_S = 60       /* for the statements of a repair, and for its cause to show again */
-};
+/* for a replica that has just connected to appear in its node's list */
+constexpr int UNSEEN_MS = 900;
+constexpr int REPAIR_PAUSE_S = 1; /* between two repairs */
+constexpr int DOUBLINGS = 6;      /* both times double so often while the remedy does not help */
+constexpr int REPAIR_S = 60; /* for the statements of a repair, and for its cause to show again */
 
 enum move_task { MOVE_NOTHING, MOVE_REPAIR, MOVE_TO_OTHER_NODE, MOVE_RECONNECT, MOVE_END_LIST };
 

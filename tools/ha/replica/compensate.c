@@ -39,10 +39,8 @@
     "Choose a server that has it ON, if there is one"
 /* clang-format on */
 
-enum {
-    CELL_MAX = 60,   /* max bytes of GTIDs in a cell of a table */
-    CATCH_UP_S = 600 /* seconds to wait for the server without --wait */
-};
+constexpr int CELL_MAX = 60;    /* max bytes of GTIDs in a cell of a table */
+constexpr int CATCH_UP_S = 600; /* seconds to wait for the server without --wait */
 
 /* ---- several servers ---- */
 

@@ -18,7 +18,7 @@
     "holdfast check %s lists them. After you have reverted their changes, run: holdfast replica rejoin %s --allow-errant"
 /* clang-format on */
 
-enum { READ_S = 600 }; /* an operator waits longer than a failover does */
+constexpr int READ_S = 600; /* an operator waits longer than a failover does */
 
 static void fill_judge_server(struct run *r, const char *address, struct server *source,
                               struct gtid_set *all)

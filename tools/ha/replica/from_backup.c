@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-enum { STOP_S = 3600 };
+constexpr int STOP_S = 3600;
 
 static bool provision_find_local(struct run *r, const struct add_options *options,
                                  struct local_server *local)

@@ -58,17 +58,15 @@
     "%s keeps its relay log, because the oldest transactions in it have been purged on the source or the nodes"
 /* clang-format on */
 
-enum {
-    CONNECT_S = 15,  /* for the replica to connect to its target */
-    AHEAD_S = 5,     /* for the target to get what the replica has received */
-    FORGET_S = 3,    /* for the source to drop an ended connection */
-    CHANGE_S = 60,   /* timeout of statements that write the replica's metadata to disk */
-    NAMED_MAX = 200, /* max bytes of GTIDs in a message */
-    ACCESS_DENIED = 1045,
-    HOST_NOT_ALLOWED = 1130,
-    /* MySQL assigns an authentication plugin to an unknown user, possibly one that is disabled. */
-    PLUGIN_NOT_LOADED = 1524
-};
+constexpr int CONNECT_S = 15;  /* for the replica to connect to its target */
+constexpr int AHEAD_S = 5;     /* for the target to get what the replica has received */
+constexpr int FORGET_S = 3;    /* for the source to drop an ended connection */
+constexpr int CHANGE_S = 60;   /* timeout of statements that write the replica's metadata to disk */
+constexpr int NAMED_MAX = 200; /* max bytes of GTIDs in a message */
+constexpr int ACCESS_DENIED = 1045;
+constexpr int HOST_NOT_ALLOWED = 1130;
+/* MySQL assigns an authentication plugin to an unknown user, possibly one that is disabled. */
+constexpr int PLUGIN_NOT_LOADED = 1524;
 
 struct moving {
     struct run *r;

@@ -50,10 +50,8 @@
     "%s is a replica of %s. It is suspect, because %s. It is neither a candidate nor a donor until %s has compared it with the source."
 /* clang-format on */
 
-enum {
-    CATCH_UP_S = 3600,
-    NAMED_MAX = 300 /* max bytes of GTIDs in a message */
-};
+constexpr int CATCH_UP_S = 3600;
+constexpr int NAMED_MAX = 300; /* max bytes of GTIDs in a message */
 
 /* Returns the errant transactions that would make the server differ, if they change data.
  *

@@ -14,7 +14,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { FRESH_MS = 200, POLL_US = 4000 };
+constexpr int FRESH_MS = 200;
+constexpr int POLL_US = 4000;
 
 struct answer_head {
     double asked_at; /* 0: the file has no answer */

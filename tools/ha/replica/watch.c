@@ -28,18 +28,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    LOOK_MS = 1000,
-    HURRIED_LOOK_MS = 250, /* while a replica has no node */
-    SERVERS_S = 2,         /* between two looks at the list of known servers */
-    ANSWER_S = 4,          /* a node may wait 3 s for a leader before it answers */
-    RECONNECT_S = 10,      /* for so long a replica counts as reconnecting */
-    COMPLETE_S = 10,       /* for so long the lag counts after the cluster has lost the source */
-    MOVE_S = 3,            /* wait so long for the end of a move by another node */
-    MOVE_RETRY_S = 3,      /* pause after a move has failed: it may have stopped the receiver */
-    MOVE_POLL_US = 50000,
-    WATCHED_MAX = 256
-};
+constexpr int LOOK_MS = 1000;
+constexpr int HURRIED_LOOK_MS = 250; /* while a replica has no node */
+constexpr int SERVERS_S = 2;         /* between two looks at the list of known servers */
+constexpr int ANSWER_S = 4;          /* a node may wait 3 s for a leader before it answers */
+constexpr int RECONNECT_S = 10;      /* for so long a replica counts as reconnecting */
+/* for so long the lag counts after the cluster has lost the source */
+constexpr int COMPLETE_S = 10;
+constexpr int MOVE_S = 3; /* wait so long for the end of a move by another node */
+/* pause after a move has failed: it may have stopped the receiver */
+constexpr int MOVE_RETRY_S = 3;
+constexpr int MOVE_POLL_US = 50000;
+constexpr int WATCHED_MAX = 256;
 
 /* The children inherit this. */
 static struct {
@@ -216,7 +216,7 @@ static void watched_move(struct watched *w)
 /* It may miss changes. That has to be stored while the cause can still be seen. */
 static void watched_check_missed(struct watched *w)
 {
-    enum { CHECK_MS = 10 * LOOK_MS };
+    constexpr int CHECK_MS = 10 * LOOK_MS;
     struct server *s = &w->server;
     uint64_t period = shared_clock_ms() / CHECK_MS; /* all children check at the same look */
     if (s->source_id != w->upstream_id || s->filters != w->had_filters ||
@@ -235,7 +235,7 @@ static void watched_check_missed(struct watched *w)
  * not log in, but this session is open already. */
 static void watched_make_room(struct watched *w)
 {
-    enum { LOST_S = 3 }; /* longer than an election */
+    constexpr int LOST_S = 3; /* longer than an election */
     struct run *r = w->r;
     struct known_server k;
     enum source_phase phase = run_source_phase(r);

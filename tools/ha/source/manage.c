@@ -175,7 +175,7 @@ static void manage_add_candidates(struct run *r, struct preflight *p,
 /* Makes a token with one use for each server that has no gate. */
 static void manage_offer_gates(struct run *r, const struct preflight *p)
 {
-    enum { LIFETIME_S = 3600 };
+    constexpr int LIFETIME_S = 3600;
     LOCAL_BUF(names, RUN_TEXT_MAX);
     struct new_token made;
     unsigned long n = 0;

@@ -53,20 +53,19 @@
     "This command sets %s to 1, which costs a sync to disk for each group of commits"
 /* clang-format on */
 
-enum {
-    LOCK_WAIT_S = 5,   /* a statement of ours may wait this long for a lock */
-    LOGIN_S = 15,      /* give up if the cluster's connection to the server fails for this long */
-    TRIAL_MS = 1000,   /* the semi-sync timeout until commits have been acknowledged */
-    WATCH_LEAST_S = 2, /* watch the acknowledgements for at least this time */
-    WATCH_S = 30,      /* give up if commits are not acknowledged within this time */
-    ENOUGH_ACKS = 10,  /* this many acknowledged commits prove that semi-sync works */
-    /* on a server with few commits: after this time one acknowledged commit is enough */
-    IDLE_S = 3
-};
+constexpr int LOCK_WAIT_S = 5; /* a statement of ours may wait this long for a lock */
+/* give up if the cluster's connection to the server fails for this long */
+constexpr int LOGIN_S = 15;
+constexpr int TRIAL_MS = 1000;   /* the semi-sync timeout until commits have been acknowledged */
+constexpr int WATCH_LEAST_S = 2; /* watch the acknowledgements for at least this time */
+constexpr int WATCH_S = 30;      /* give up if commits are not acknowledged within this time */
+constexpr int ENOUGH_ACKS = 10;  /* this many acknowledged commits prove that semi-sync works */
+/* on a server with few commits: after this time one acknowledged commit is enough */
+constexpr int IDLE_S = 3;
 
 /* The settings that must both be 1 for a server to lose no committed transaction in a crash. */
 static const char *const DURABILITY[] = {"sync_binlog", "innodb_flush_log_at_trx_commit"};
-enum { N_DURABILITY = sizeof DURABILITY / sizeof *DURABILITY };
+constexpr int N_DURABILITY = sizeof DURABILITY / sizeof *DURABILITY;
 
 struct protection {
     struct run *r;

@@ -13,7 +13,7 @@
 #include <iconv.h>
 #include <string.h>
 
-enum { CHARACTER_MAX = 4 }; /* bytes, in any character set */
+constexpr int CHARACTER_MAX = 4; /* bytes, in any character set */
 
 /* clang-format off */
 static const struct {
@@ -48,7 +48,7 @@ static const struct {
 };
 /* clang-format on */
 
-enum { CHARSETS = sizeof charsets / sizeof *charsets };
+constexpr int CHARSETS = sizeof charsets / sizeof *charsets;
 
 struct converter {
     const char *name; /* NULL: it was not used yet */

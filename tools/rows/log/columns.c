@@ -20,12 +20,11 @@
     "%s.%s has times in the format of MariaDB 5.3. If they have fractions of a second, its rows are misread: the binlog is missing the sizes of these columns, and %s"
 /* clang-format on */
 
-enum {
-    BUCKETS = 1024,
-    RETRY_S = 10,     /* seconds until a source that has failed is asked again */
-    CATCH_UP_S = 3,   /* seconds to wait for a cluster that is behind its source */
-    TABLE_ID_SIZE = 8 /* bytes at the beginning of a TABLE_MAP event that do not describe columns */
-};
+constexpr int BUCKETS = 1024;
+constexpr int RETRY_S = 10;   /* seconds until a source that has failed is asked again */
+constexpr int CATCH_UP_S = 3; /* seconds to wait for a cluster that is behind its source */
+/* bytes at the beginning of a TABLE_MAP event that do not describe columns */
+constexpr int TABLE_ID_SIZE = 8;
 
 struct known_table {
     struct known_table *next;

@@ -25,11 +25,11 @@
 #include <string.h>
 #include <time.h>
 
-enum {
-    TABLE_BUCKETS = 1024,
-    TABLES_BYTES = 16 << 20, /* above this, the tables are forgotten between two statements */
-    LOOK_UP_BYTES = 1 << 20  /* bytes between two checks for progress output and for signals */
-};
+constexpr int TABLE_BUCKETS = 1024;
+/* above this, the tables are forgotten between two statements */
+constexpr int TABLES_BYTES = 16 << 20;
+/* bytes between two checks for progress output and for signals */
+constexpr int LOOK_UP_BYTES = 1 << 20;
 
 struct kept_table {
     struct log_table table;

@@ -13,7 +13,10 @@
 #include "protocol/binlog/rows.h"
 #include "tools/rows/log/names.h"
 
-enum { LOG_FILE_SIZE = 256, LOG_NAME_SIZE = 320, LOG_TIME_SIZE = 20 }; /* bytes, with the NUL */
+/* bytes, with the NUL */
+constexpr int LOG_FILE_SIZE = 256;
+constexpr int LOG_NAME_SIZE = 320;
+constexpr int LOG_TIME_SIZE = 20;
 
 struct log_place {
     uint64_t era;

@@ -26,12 +26,11 @@
 #include <strings.h>
 #include <unistd.h>
 
-enum {
-    LATE_IN_A_ROW = 1000,
-    WRITE_BYTES = 64 << 10, /* lines are written when they have this size, or after WRITE_AFTER */
-    NAMES_MAX = 64 << 20,   /* bytes of the names of the tables of one statement */
-    ALL_ROWS_KINDS = (1 << ROWS_KINDS) - 1
-};
+constexpr int LATE_IN_A_ROW = 1000;
+/* lines are written when they have this size, or after WRITE_AFTER */
+constexpr int WRITE_BYTES = 64 << 10;
+constexpr int NAMES_MAX = 64 << 20; /* bytes of the names of the tables of one statement */
+constexpr int ALL_ROWS_KINDS = (1 << ROWS_KINDS) - 1;
 #define WRITE_AFTER 0.05 /* seconds */
 #define OLDER_ONES "Earlier transactions were purged, or predate the cluster"
 

@@ -14,7 +14,7 @@
     "--key: %" PRIu64 " transactions could not be searched, from %s to %s: the binlog is missing the names or the values of these columns. A position, such as --key @1=42, needs no name"
 /* clang-format on */
 
-enum { PARTS_MAX = 32 }; /* columns of a key, as in MariaDB */
+constexpr int PARTS_MAX = 32; /* columns of a key, as in MariaDB */
 
 struct key_part {
     char *column;

@@ -16,11 +16,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    RANGES_BYTES = 1 << 30,
-    MISSING_SHOWN = 500, /* bytes of the list in an error */
-    INTERVALS_MAX = 1000 /* a MySQL set with more of them is sent to the node without its gaps */
-};
+constexpr int RANGES_BYTES = 1 << 30;
+constexpr int MISSING_SHOWN = 500; /* bytes of the list in an error */
+/* a MySQL set with more of them is sent to the node without its gaps */
+constexpr int INTERVALS_MAX = 1000;
 
 /* MariaDB's GTIDs from `first` to `last`, or the one transaction at the offset `first` of a file */
 struct range {

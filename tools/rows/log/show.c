@@ -19,11 +19,9 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    WRITE_BYTES =
-        64 << 10,       /* output is written when there is so much, and after each transaction */
-    NAME_WIDTH_MAX = 32 /* characters; longer names of columns are not aligned */
-};
+/* output is written when there is so much, and after each transaction */
+constexpr int WRITE_BYTES = 64 << 10;
+constexpr int NAME_WIDTH_MAX = 32; /* characters; longer names of columns are not aligned */
 
 struct show {
     struct run *r;

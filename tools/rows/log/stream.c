@@ -22,11 +22,10 @@
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    RECONNECT_S = 30,
-    RETRY_US = 200000,
-    TABLES_MAX = 8000 /* bytes of a list of tables; with a longer one, nothing is left out */
-};
+constexpr int RECONNECT_S = 30;
+constexpr int RETRY_US = 200000;
+/* bytes of a list of tables; with a longer one, nothing is left out */
+constexpr int TABLES_MAX = 8000;
 
 /* ---- where to begin ---- */
 

@@ -11,12 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    TABLES_SHOWN = 3,      /* in a line of text; the others are only counted */
-    TABLES_WIDTH = 20,     /* characters that the column has at least */
-    STATEMENT_SHOWN = 200, /* bytes, in a line of text */
-    CELL_MAX = 1 << 20
-};
+constexpr int TABLES_SHOWN = 3;      /* in a line of text; the others are only counted */
+constexpr int TABLES_WIDTH = 20;     /* characters that the column has at least */
+constexpr int STATEMENT_SHOWN = 200; /* bytes, in a line of text */
+constexpr int CELL_MAX = 1 << 20;
 
 const char *const CHANGE_KIND_NAMES[CHANGE_KINDS] = {"insert", "update", "delete", "ddl"};
 

@@ -5,7 +5,7 @@
 
 #include "tools/rows/log/decoder.h"
 
-enum { SUMMARY_STATEMENT_MAX = 16 << 10 }; /* bytes of a statement that are kept */
+constexpr int SUMMARY_STATEMENT_MAX = 16 << 10; /* bytes of a statement that are kept */
 
 /* The first three are those of enum rows_kind. */
 enum change_kind { CHANGE_INSERT, CHANGE_UPDATE, CHANGE_DELETE, CHANGE_DDL, CHANGE_KINDS };

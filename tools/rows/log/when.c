@@ -7,7 +7,9 @@
 #include <string.h>
 #include <time.h>
 
-enum { MINUTE = 60, HOUR = 3600, DAY = 86400 };
+constexpr int MINUTE = 60;
+constexpr int HOUR = 3600;
+constexpr int DAY = 86400;
 
 static bool take_mark(const char **at, const char *marks)
 {

@@ -12,12 +12,10 @@
 #include <ctype.h>
 #include <strings.h>
 
-enum {
-    DELETES = 1,
-    UPDATES = 2,
-    LIST_MAX = 5000, /* bytes of a list of tables that still fits into an error message */
-    STEM_MAX = 40    /* bytes of the original name in a proposed one */
-};
+constexpr int DELETES = 1;
+constexpr int UPDATES = 2;
+constexpr int LIST_MAX = 5000; /* bytes of a list of tables that still fits into an error message */
+constexpr int STEM_MAX = 40;   /* bytes of the original name in a proposed one */
 
 struct affected {
     struct affected *next;

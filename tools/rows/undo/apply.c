@@ -15,10 +15,9 @@
     "Set it globally for the duration of the undo, or use --sql"
 /* clang-format on */
 
-enum {
-    STATEMENT_BYTES = 512 << 10, /* of the events of one statement, unless a row is larger */
-    TIME_BYTES = 8               /* most bytes of a DATETIME or TIMESTAMP in a row image */
-};
+/* of the events of one statement, unless a row is larger */
+constexpr int STATEMENT_BYTES = 512 << 10;
+constexpr int TIME_BYTES = 8; /* most bytes of a DATETIME or TIMESTAMP in a row image */
 
 /* The present time, by the source's clock and in its default time zone. */
 struct now {
@@ -66,7 +65,7 @@ static void end_event(const struct statement *s, struct buf *out, size_t begin)
 
 static void put_table_map(struct statement *s, const struct table *t)
 {
-    enum { ID_BYTES = 6 };
+    constexpr int ID_BYTES = 6;
     size_t begin = s->maps.len;
     begin_event(s, &s->maps, EVENT_TABLE_MAP);
     buf_u48(&s->maps, t->number + 1u);
@@ -120,7 +119,9 @@ static void put_row(struct statement *s, const struct table *t, const struct cel
 
 static bool send_events(struct undo *u, const struct buf *events)
 {
-    enum { ER_DUPLICATE = 1062, ER_CHECK = 3819, ER_CACHE_FULL = 1197 };
+    constexpr int ER_DUPLICATE = 1062;
+    constexpr int ER_CHECK = 3819;
+    constexpr int ER_CACHE_FULL = 1197;
     struct run *r = u->r;
     LOCAL_BUF(sql, 2 * (size_t)VALUE_MAX);
     size_t n = (events->len + 2) / 3 * 4;
@@ -160,7 +161,7 @@ static bool send_events(struct undo *u, const struct buf *events)
 
 static void statement_send(struct statement *s, size_t n_tables)
 {
-    enum { FLAGS_AT = EVENT_HEADER_SIZE + 6 };
+    constexpr int FLAGS_AT = EVENT_HEADER_SIZE + 6;
     if (!s->events.len && !s->events.err) {
         return;
     }

@@ -5,11 +5,10 @@
  * value that is longer than all expected ones is only read in part: it differs anyway. */
 #include "tools/rows/undo/undo_impl.h"
 
-enum {
-    KEYS_BYTES = 256 << 10,  /* of the condition; far below any max_allowed_packet in use */
-    VALUES_BYTES = 16 << 20, /* of the longest value, times the number of rows */
-    SLOTS = 4096             /* of the hash table that matches the answer to the rows */
-};
+/* of the condition; far below any max_allowed_packet in use */
+constexpr int KEYS_BYTES = 256 << 10;
+constexpr int VALUES_BYTES = 16 << 20; /* of the longest value, times the number of rows */
+constexpr int SLOTS = 4096;            /* of the hash table that matches the answer to the rows */
 
 struct chunk *chunk_new(struct table *t, struct range range)
 {
@@ -114,7 +113,7 @@ static void match_selected(struct undo *u, struct chunk *chunk)
 
 bool chunk_fetch(struct undo *u, struct chunk *chunk, const char *lock)
 {
-    enum { INDEXED_MAX = 3072 }; /* bytes of a value in an index; such values are read whole */
+    constexpr int INDEXED_MAX = 3072; /* bytes of a value in an index; such values are read whole */
     const struct table *t = chunk->t;
     LOCAL_BUF(sql, VALUE_MAX);
     if (!chunk->n) {

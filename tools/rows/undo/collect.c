@@ -11,7 +11,8 @@
 
 #include "protocol/binlog/pattern.h"
 
-enum { CATCH_UP_S = 30, STATEMENT_SHOWN = 200 /* bytes */ };
+constexpr int CATCH_UP_S = 30;
+constexpr int STATEMENT_SHOWN = 200; /* bytes */
 
 static const char *txn_name(const struct log_txn *txn)
 {

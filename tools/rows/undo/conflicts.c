@@ -6,7 +6,9 @@
  * row events, and its conflict has no cause. */
 #include "tools/rows/undo/undo_impl.h"
 
-enum { LISTED_MAX = 10000, PRINTED_MAX = 20, KEY_SHOWN = 200 /* bytes */ };
+constexpr int LISTED_MAX = 10000;
+constexpr int PRINTED_MAX = 20;
+constexpr int KEY_SHOWN = 200; /* bytes */
 
 struct conflict {
     const struct table *table;

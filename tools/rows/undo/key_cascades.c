@@ -19,7 +19,7 @@
     "holdfast log show prints the old rows"
 /* clang-format on */
 
-enum { FREED_BITS = 1 << 26 };
+constexpr int FREED_BITS = 1 << 26;
 
 /* Watches the columns from which a cascade reaches this one, also through several tables. */
 static void watch_parents(struct undo *u, const struct table *t, size_t column, struct table *moved)

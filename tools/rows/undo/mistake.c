@@ -14,7 +14,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-enum { WRITE_AT_ONCE = 256 << 10, GROW_BY = 1 << 16 };
+constexpr int WRITE_AT_ONCE = 256 << 10;
+constexpr int GROW_BY = 1 << 16;
 
 /* ---- the temporary file ---- */
 

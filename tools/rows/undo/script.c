@@ -9,7 +9,7 @@
 
 #include <unistd.h>
 
-enum { WRITE_AT_ONCE = 64 << 10 };
+constexpr int WRITE_AT_ONCE = 64 << 10;
 
 static const char USE_APPLY[] = "Use --apply instead of --sql";
 

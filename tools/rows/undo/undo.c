@@ -17,12 +17,11 @@
 
 #include <unistd.h>
 
-enum {
-    TRIES = 5,          /* of a transaction, and of a comparison while rows move */
-    STATEMENT_S = 3600, /* timeout of a statement; the server ends waits for locks by itself */
-    DEFINITION_LOCK_S = 30,
-    ER_DEADLOCK = 1213
-};
+constexpr int TRIES = 5; /* of a transaction, and of a comparison while rows move */
+/* timeout of a statement; the server ends waits for locks by itself */
+constexpr int STATEMENT_S = 3600;
+constexpr int DEFINITION_LOCK_S = 30;
+constexpr int ER_DEADLOCK = 1213;
 
 bool undo_refuse(struct undo *u, const char *reason, const char *fmt, ...)
 {

@@ -24,11 +24,10 @@
 /* the settings with which a SELECT gives values in their exact form, and takes literals */
 #define SESSION_TO_COMPARE "time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES'"
 
-enum {
-    VALUE_MAX = (1 << 30) + (1 << 20), /* bytes of a value or a row: max_allowed_packet is less */
-    CHUNK_ROWS = 1000,                 /* rows that one statement asks for */
-    KEY_COLUMNS_MAX = 32               /* columns of an index */
-};
+/* bytes of a value or a row: max_allowed_packet is less */
+constexpr int VALUE_MAX = (1 << 30) + (1 << 20);
+constexpr int CHUNK_ROWS = 1000;    /* rows that one statement asks for */
+constexpr int KEY_COLUMNS_MAX = 32; /* columns of an index */
 
 /* ---- tables (table.c) ---- */
 

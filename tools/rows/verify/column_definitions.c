@@ -12,7 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LIST_S = 3600 /* timeout for the list */, SET_MEMBERS_MAX = 64 };
+constexpr int LIST_S = 3600; /* timeout for the list */
+constexpr int SET_MEMBERS_MAX = 64;
 
 bool column_definitions_list(struct run *r, struct server *s, const char *tables,
                              struct result *columns)

@@ -26,10 +26,8 @@
 #include <strings.h>
 #include <time.h>
 
-enum {
-    SHOWN_MISMATCHES = 10,
-    SEARCH_WORK_S = 5 /* of the source, after which the search for unlogged DDL ends */
-};
+constexpr int SHOWN_MISMATCHES = 10;
+constexpr int SEARCH_WORK_S = 5; /* of the source, after which the search for unlogged DDL ends */
 
 #define IS_UNSAFE "IFNULL(ENGINE, '') <> 'InnoDB'"
 

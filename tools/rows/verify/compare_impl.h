@@ -15,15 +15,14 @@
 #include "tools/rows/verify/lossless_read.h"
 #include "tools/rows/verify/pass.h"
 
-enum {
-    COMPARE_SCAN_S = 86400,     /* timeout for reading a whole table */
-    COMPARE_SQL_MAX = 16 << 20, /* bytes of a statement */
-    FIRST_ROWS = 100,           /* that show a TRUNCATE, also after later inserts */
-    SMALL_ROWS = 100000,        /* a table up to these sizes is read in about 100 ms */
-    SMALL_BYTES = 16 << 20,
-    KEY_PARTS_MAX = 32,
-    BATCH_TABLES = 250 /* their columns fit into one answer, even if each table has a thousand */
-};
+constexpr int COMPARE_SCAN_S = 86400;     /* timeout for reading a whole table */
+constexpr int COMPARE_SQL_MAX = 16 << 20; /* bytes of a statement */
+constexpr int FIRST_ROWS = 100;           /* that show a TRUNCATE, also after later inserts */
+constexpr int SMALL_ROWS = 100000;        /* a table up to these sizes is read in about 100 ms */
+constexpr int SMALL_BYTES = 16 << 20;
+constexpr int KEY_PARTS_MAX = 32;
+/* their columns fit into one answer, even if each table has a thousand */
+constexpr int BATCH_TABLES = 250;
 
 /* These engines keep no rows of their own, or lose them at each start. */
 #define IS_COMPARED \
@@ -33,7 +32,9 @@ enum {
 #define PASS_TURN_IS_OVER "the turn is over"
 
 enum side { SOURCE, REPLICA, SIDES };
-enum { ON_SOURCE = 1 << SOURCE, ON_REPLICA = 1 << REPLICA, ON_BOTH = ON_SOURCE | ON_REPLICA };
+constexpr int ON_SOURCE = 1 << SOURCE;
+constexpr int ON_REPLICA = 1 << REPLICA;
+constexpr int ON_BOTH = ON_SOURCE | ON_REPLICA;
 
 struct table;
 
@@ -185,7 +186,8 @@ bool renames_have(const struct lines *renamed, const char *schema, const char *t
 
 /* ---- rows.c ---- */
 
-enum { ROWS_BATCH = 200, VERSION_SIZE = 24 };
+constexpr int ROWS_BATCH = 200;
+constexpr int VERSION_SIZE = 24;
 
 enum doubt_state {
     DOUBT_OPEN,

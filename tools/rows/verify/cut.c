@@ -13,7 +13,7 @@
 
 #define MSG_SUSPECT "After its rejoin, this server will be suspect until it has been verified"
 
-enum { STORED_MAX = CUT_PARTS * CUT_PART_BYTES };
+constexpr int STORED_MAX = CUT_PARTS * CUT_PART_BYTES;
 
 static void cut_store_part(struct run *r, uint32_t server_id, size_t part, const char *hex)
 {

@@ -20,7 +20,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ROUNDS = 12, QUIET_ROUNDS = 2, ROUND_PAUSE_MS = 17 /* times the number of the round */ };
+constexpr int ROUNDS = 12;
+constexpr int QUIET_ROUNDS = 2;
+constexpr int ROUND_PAUSE_MS = 17; /* times the number of the round */
 
 #define IS_REMOTE_GRANTEE \
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
@@ -227,7 +229,9 @@ static void definitions_take_lines(const struct listing *l, const struct result 
 /* Returns false if the server has left out a table because it was locked. */
 static bool definitions_read(struct listing *l, enum side side, struct lines *lines)
 {
-    enum { LOCK_WAIT_TIMEOUT = 1205, DEADLOCK = 1213, SKIPPED_FOR_DDL = 1684 };
+    constexpr int LOCK_WAIT_TIMEOUT = 1205;
+    constexpr int DEADLOCK = 1213;
+    constexpr int SKIPPED_FOR_DDL = 1684;
     struct comparison *c = l->c;
     const struct result *warnings = &c->r->rows;
     pair_read(c, nullptr, 1u << side, "%s", l->sql);
@@ -573,7 +577,8 @@ static void definitions_compare_some_events(const struct part *part, const char 
  * are divided into as few answers as will hold them. */
 static void definitions_compare_events(const struct part *part)
 {
-    enum { FACTS_BYTES = 500, ANSWER_BYTES = RESULT_MAX / 16 };
+    constexpr int FACTS_BYTES = 500;
+    constexpr int ANSWER_BYTES = RESULT_MAX / 16;
     struct comparison *c = part->c;
     pair_share(
         c, nullptr, ON_BOTH, nullptr,
@@ -591,7 +596,8 @@ static void definitions_compare_events(const struct part *part)
 
 void definitions_compare_prepared_xa(struct comparison *c)
 {
-    enum { NEEDS_PRIVILEGE = 1401, DATA_COLUMN = 3 };
+    constexpr int NEEDS_PRIVILEGE = 1401;
+    constexpr int DATA_COLUMN = 3;
     struct attempt attempt = run_attempt(c->r);
     /* MySQL 8.0 shows them only with XA_RECOVER_ADMIN. From 8.0.30 on, it keeps them in step with
      * the binlog through a crash, so that a missing privilege is no reason to refuse the server. */

@@ -16,7 +16,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUCKETS = 16384, SCANS = 6, LISTED_ROWS = 50000 };
+constexpr int BUCKETS = 16384;
+constexpr int SCANS = 6;
+constexpr int LISTED_ROWS = 50000;
 
 struct bucket {
     bool is_equal;
@@ -82,7 +84,7 @@ static uint64_t keyless_scan_buckets(struct comparison *c, struct table *t, stru
 
 static void keyless_settle(struct comparison *c, struct table *t, const struct bucket *buckets)
 {
-    enum { LIMIT = 2 * LISTED_ROWS };
+    constexpr int LIMIT = 2 * LISTED_ROWS;
     LOCAL_BUF(condition, COMPARE_SQL_MAX);
     LOCAL_BUF(sql, COMPARE_SQL_MAX);
     LOCAL_LINES(keys);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { QUIET_MOMENT_S = 2 /* time to look for a moment at which no commit is under way */ };
+constexpr int QUIET_MOMENT_S = 2; /* time to look for a moment at which no commit is under way */
 
 /* `row` is the column's row in `columns`, or beyond the end if the catalog does not list it. */
 static void lossless_add(struct run *r, struct exact_table *t, const char *name,

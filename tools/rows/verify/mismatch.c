@@ -6,10 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    SHOWN_CHARS = 80, /* of a long value */
-    FIRST_VALUE = 2   /* the column of the answer that follows the key and the version */
-};
+constexpr int SHOWN_CHARS = 80; /* of a long value */
+constexpr int FIRST_VALUE = 2;  /* the column of the answer that follows the key and the version */
 
 /* Appends an expression for "checksum,text", or NULL. */
 static void mismatch_put_column(const struct comparison *c, const struct exact_column *column,

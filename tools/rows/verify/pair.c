@@ -14,17 +14,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    CATCH_UP_S = 3600,
-    WATCH_MS = 500,       /* between two checks whether a read holds up other sessions */
-    LOCK_MS = 200,        /* to get a lock; clients may queue up behind the request */
-    HOLD_MS = 500,        /* for the replica to catch up while a lock is held */
-    LOCK_IDLE_S = 2,      /* wait_timeout of a session with a lock */
-    SNAPSHOT_IDLE_S = 10, /* and of one with a snapshot */
-    LAG_S = 1,            /* a pass that waits longer for its replica lets the others read */
-    POLL_MS = 2,
-    REST_MS = 100
-};
+constexpr int CATCH_UP_S = 3600;
+constexpr int WATCH_MS = 500;       /* between two checks whether a read holds up other sessions */
+constexpr int LOCK_MS = 200;        /* to get a lock; clients may queue up behind the request */
+constexpr int HOLD_MS = 500;        /* for the replica to catch up while a lock is held */
+constexpr int LOCK_IDLE_S = 2;      /* wait_timeout of a session with a lock */
+constexpr int SNAPSHOT_IDLE_S = 10; /* and of one with a snapshot */
+constexpr int LAG_S = 1; /* a pass that waits longer for its replica lets the others read */
+constexpr int POLL_MS = 2;
+constexpr int REST_MS = 100;
 
 static unsigned long pair_session_id(struct run *r, struct server *s)
 {

@@ -26,13 +26,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    TRIES = 12,
-    LOCK_WAIT_COST = 4,  /* tries; other sessions may have waited for our statement */
-    LOCKED_PAUSE_S = 10, /* between further tries; see pass_outwaits_lock */
-    RETRY_MS = 7,        /* times the number of the try */
-    DESCRIPTION_S = 10   /* DDL such as ADD COLUMN makes no statement fail */
-};
+constexpr int TRIES = 12;
+constexpr int LOCK_WAIT_COST = 4;  /* tries; other sessions may have waited for our statement */
+constexpr int LOCKED_PAUSE_S = 10; /* between further tries; see pass_outwaits_lock */
+constexpr int RETRY_MS = 7;        /* times the number of the try */
+constexpr int DESCRIPTION_S = 10;  /* DDL such as ADD COLUMN makes no statement fail */
 
 static const char AFTER_ACCOUNTS[] = "-";
 
@@ -71,7 +69,7 @@ static bool pass_outwaits_lock(struct comparison *c, double locked_since)
 
 void pass_run_steps(struct comparison *c, struct table *t, table_step *step, void *arg)
 {
-    enum { LOCK_WAIT_TIMEOUT = 1205 };
+    constexpr int LOCK_WAIT_TIMEOUT = 1205;
     struct run *r = c->r;
     double describe_at = 0, failing_since = 0;
     for (unsigned failures = 0; rows_are_wanted(c, t);) {

@@ -8,10 +8,8 @@
 #include "tools/common/procedure/server.h"
 #include "tools/rows/verify/scan.h"
 
-enum {
-    PASS_PLACE_SIZE = 1020, /* bytes, with the NUL */
-    PASS_DEFAULT_RATE = 5   /* percent */
-};
+constexpr int PASS_PLACE_SIZE = 1020; /* bytes, with the NUL */
+constexpr int PASS_DEFAULT_RATE = 5;  /* percent */
 
 /* A difference that neither lag nor a concurrent write explains. */
 struct mismatch {

@@ -11,16 +11,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    RANGE_MS = 100,         /* the time in which a range should be read */
-    BLOCKING_RANGE_MS = 20, /* the same for an engine whose writes wait for reads */
-    START_ROWS = 1000,
-    MIN_ROWS = 10,
-    MAX_ROWS = 200000,
-    LISTED_ROWS = 500, /* a larger range is split */
-    PARTS = 20,        /* into this many parts */
-    DEPTH_MAX = 12
-};
+constexpr int RANGE_MS = 100;         /* the time in which a range should be read */
+constexpr int BLOCKING_RANGE_MS = 20; /* the same for an engine whose writes wait for reads */
+constexpr int START_ROWS = 1000;
+constexpr int MIN_ROWS = 10;
+constexpr int MAX_ROWS = 200000;
+constexpr int LISTED_ROWS = 500; /* a larger range is split */
+constexpr int PARTS = 20;        /* into this many parts */
+constexpr int DEPTH_MAX = 12;
 
 struct range {
     const char *after, *up_to; /* keys; NULL: no limit */
@@ -108,7 +106,7 @@ static bool ranges_sums_agree(struct comparison *c, struct table *t, struct rang
 static void ranges_narrow(struct comparison *c, struct table *t, struct range range,
                           const uint64_t counts[SIDES], unsigned depth, struct lines *keys)
 {
-    enum { LIMIT = 2 * LISTED_ROWS }; /* rows may have been inserted since they were counted */
+    constexpr int LIMIT = 2 * LISTED_ROWS; /* rows may have been inserted since they were counted */
     /* All replicas that merely lag should get the same parts, which the source then reads once. */
     enum side fuller = counts[REPLICA] > counts[SOURCE] + LISTED_ROWS / 2 ? REPLICA : SOURCE;
     if (counts[fuller] <= LISTED_ROWS && ranges_list(c, t, range, LIMIT) &&

@@ -10,7 +10,7 @@
 #include <ctype.h>
 
 /* The source's clock may be this many seconds behind that of the pass. */
-enum { CLOCK_SKEW_S = 300 };
+constexpr int CLOCK_SKEW_S = 300;
 
 /* The server may ignore the case of names, so the key does too. */
 static char *renames_key(const char *schema, const char *table)

@@ -17,10 +17,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { WRITE_TRIES = 8 };
+constexpr int WRITE_TRIES = 8;
 /* A part of a pass's scope. So a program that has other places begins again
  * instead of misreading one. */
-enum { PLACE_FORMAT = 1 };
+constexpr int PLACE_FORMAT = 1;
 
 bool results_read(struct run *r, uint32_t server_id, struct verification *v, uint64_t *now)
 {

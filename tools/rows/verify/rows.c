@@ -15,7 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ROUNDS_WITHOUT_LOCK = 3, ROUNDS = 12, RETRY_MS = 300 };
+constexpr int ROUNDS_WITHOUT_LOCK = 3;
+constexpr int ROUNDS = 12;
+constexpr int RETRY_MS = 300;
 
 bool rows_are_wanted(const struct comparison *c, const struct table *t)
 {

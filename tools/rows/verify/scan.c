@@ -12,14 +12,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    SLOTS = 1 << 16,
-    KEPT_BYTES = 64 << 20, /* of all answers, apart from the newest */
-    JOIN_S = 5,            /* for all members to log in */
-    IDLE_S = 1,            /* a member that has not needed the source for so long gives way */
-    GRACE_S = 10,          /* for the last steps of a turn */
-    BURST_MS = 20          /* less work than this is not followed by a rest of its own */
-};
+constexpr int SLOTS = 1 << 16;
+constexpr int KEPT_BYTES = 64 << 20; /* of all answers, apart from the newest */
+constexpr int JOIN_S = 5;            /* for all members to log in */
+constexpr int IDLE_S = 1;    /* a member that has not needed the source for so long gives way */
+constexpr int GRACE_S = 10;  /* for the last steps of a turn */
+constexpr int BURST_MS = 20; /* less work than this is not followed by a rest of its own */
 
 struct scan_member {
     struct scan *scan;

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PAGE_BYTES = 16384 };
+constexpr int PAGE_BYTES = 16384;
 
 static int sizes_order(const void *name, const void *line)
 {

@@ -188,7 +188,10 @@ bool table_describe(struct comparison *c, struct table *t)
     const struct result *rows = &c->answers[SOURCE];
     table_forget(t);
     /* The catalog omits a table that is locked or damaged. Opening it gives an error instead. */
-    enum { NO_DATABASE = 1049, NO_TABLE = 1146, NO_PARTITION = 1735, NOT_PARTITIONED = 1747 };
+    constexpr int NO_DATABASE = 1049;
+    constexpr int NO_TABLE = 1146;
+    constexpr int NO_PARTITION = 1735;
+    constexpr int NOT_PARTITIONED = 1747;
     struct attempt attempt = run_attempt(r);
     if (!pair_share(c, nullptr, ON_SOURCE, nullptr, "SELECT 1 FROM %s LIMIT 0", t->label)) {
         unsigned n = r->failure.number;

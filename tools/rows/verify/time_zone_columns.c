@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-enum { LIST_S = 3600 /* timeout for the list of columns */ };
+constexpr int LIST_S = 3600; /* timeout for the list of columns */
 
 /* `columns`: quoted names, each with a NUL. */
 static bool time_zone_expression_depends(const char *expression, const struct buf *columns)

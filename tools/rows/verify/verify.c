@@ -20,14 +20,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    TURN_S = 60,     /* of the leader's verification */
-    SAVE_S = 10,     /* between two writes of an operator's place */
-    CHANGE_S = 60,   /* timeout of a source change */
-    FREE_WORK_S = 1, /* an operator's command does this much work before it keeps the rate */
-    POLL_MS = 20,
-    JSON_MAX = 16 << 20 /* bytes for all replicas, after which differences are only counted */
-};
+constexpr int TURN_S = 60;   /* of the leader's verification */
+constexpr int SAVE_S = 10;   /* between two writes of an operator's place */
+constexpr int CHANGE_S = 60; /* timeout of a source change */
+/* an operator's command does this much work before it keeps the rate */
+constexpr int FREE_WORK_S = 1;
+constexpr int POLL_MS = 20;
+/* bytes for all replicas, after which differences are only counted */
+constexpr int JSON_MAX = 16 << 20;
 
 /* A partial pass may end with a pass over all definitions, whose places begin with this. */
 static const char LAST_PART = '~';

@@ -12,10 +12,8 @@
 #include <string.h>
 #include <strings.h>
 
-enum {
-    COMMIT_S = 600, /* for commits that are under way on the source */
-    ARRIVAL_S = 2   /* for the end of a window to reach the node */
-};
+constexpr int COMMIT_S = 600; /* for commits that are under way on the source */
+constexpr int ARRIVAL_S = 2;  /* for the end of a window to reach the node */
 
 static struct log_place window_place(const char *file, const char *offset)
 {

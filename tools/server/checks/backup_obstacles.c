@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-enum { NAMED = 10, NAMED_BYTES = 200 };
+constexpr int NAMED = 10;
+constexpr int NAMED_BYTES = 200;
 
 struct named {
     struct buf text;

@@ -5,7 +5,7 @@
 #include "protocol/policy/findings.h"
 #include "tools/common/procedure/run.h"
 
-enum { REPORT_FINDINGS_MAX = 2 * CHECK_COUNT };
+constexpr int REPORT_FINDINGS_MAX = 2 * CHECK_COUNT;
 
 /* A zeroed report is empty. */
 struct check_report {

@@ -21,7 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { INSPECTION_S = 60 };
+constexpr int INSPECTION_S = 60;
 
 static void check_note_unreachable(struct run *r, struct attempt attempt, uint32_t server_id,
                                    struct check_report *report)
@@ -256,7 +256,7 @@ static bool check_judges_all_replicas(struct run *r)
  * fault until the next check. */
 static void check_await_channel(struct run *r, struct server *s)
 {
-    enum { RESTART_S = 1 };
+    constexpr int RESTART_S = 1;
     double end = clock_seconds() + RESTART_S;
     for (bool is_claimed = true;
          run_ok(r) && s->channels && !s->running && is_claimed && clock_seconds() < end;) {

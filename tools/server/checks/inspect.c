@@ -42,10 +42,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    NAMED_MAX = 160, /* max bytes of GTIDs or names in a finding */
-    LAG_S = 3        /* a replica lags if it needs longer than this for what the cluster holds */
-};
+constexpr int NAMED_MAX = 160; /* max bytes of GTIDs or names in a finding */
+/* a replica lags if it needs longer than this for what the cluster holds */
+constexpr int LAG_S = 3;
 
 /* One check on one server. */
 struct question {
@@ -644,7 +643,9 @@ static void ask_backup_lock(struct question *q)
  * read wait, even one that reads no row. */
 static void ask_read_lock(struct question *q)
 {
-    enum { MYSQL_TIMEOUT = 3024, MARIADB_TIMEOUT = 1969 }; /* error numbers */
+    /* error numbers */
+    constexpr int MYSQL_TIMEOUT = 3024;
+    constexpr int MARIADB_TIMEOUT = 1969;
     struct run *r = q->r;
     server_ask(r, q->s, "%s 1 FROM mysql.innodb_table_stats WHERE 0 FOR UPDATE",
                q->s->dialect.has_timeout_hint
@@ -753,7 +754,7 @@ static void ask_variables(struct question *q)
 /* Only performance_schema shows the host cache. Without it, the table is empty. */
 static void ask_blocked_hosts(struct question *q)
 {
-    enum { HOSTS_NAMED = 3 };
+    constexpr int HOSTS_NAMED = 3;
     struct run *r = q->r;
     LOCAL_BUF(hosts, RUN_TEXT_MAX);
     if (q->in->urgent) {
@@ -777,7 +778,8 @@ static void ask_blocked_hosts(struct question *q)
  * caching_sha2_password is empty. That is the normal state of a new source. */
 static void ask_max_connect_errors(struct question *q)
 {
-    enum { ENOUGH = 1000000 }; /* logins; leaves the other clients many minutes for one of theirs */
+    /* logins; leaves the other clients many minutes for one of theirs */
+    constexpr int ENOUGH = 1000000;
     struct run *r = q->r;
     bool may_change_role = q->in->as == OF_CANDIDATE || q->in->policy.mode == MODE_MANAGED;
     if (q->in->urgent || !may_change_role ||
@@ -935,7 +937,8 @@ static void put_holders(const char *table, unsigned bit, unsigned split, struct 
  * `bypasses_offline`, it selects only those that can also log in to an offline server. */
 static void put_administrators(const struct server *s, bool bypasses_offline, struct buf *sql)
 {
-    enum { CONNECTION_ADMIN = 32, READ_ONLY_ADMIN = 33 };
+    constexpr int CONNECTION_ADMIN = 32;
+    constexpr int READ_ONLY_ADMIN = 33;
     if (!s->dialect.has_admin_privileges) {
         buf_str(sql, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'");
         return;

@@ -17,7 +17,7 @@
 
 #define ACCOUNT "'" RELEASED_USER "'@'localhost'"
 
-enum { LOCK_WAIT_S = 2 }; /* a backup on a candidate must not delay the release for longer */
+constexpr int LOCK_WAIT_S = 2; /* a backup on a candidate must not delay the release for longer */
 
 /* The account has no privileges, and nobody knows its password. */
 static void mark_create_account(struct run *r, struct server *s)

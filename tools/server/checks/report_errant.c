@@ -35,14 +35,12 @@
     "If holdfast failover has replaced it, run holdfast gate rewind on its machine before it starts. Otherwise start it again, and run this command once more"
 /* clang-format on */
 
-enum {
-    FILES_LISTED = 3,          /* without a dump, list the events of this many binlog files */
-    EVENTS_LISTED = 200,       /* list at most this many events */
-    INFO_MAX = 120,            /* print at most this many bytes of an event's content */
-    STATEMENTS_MAX = 64 << 10, /* max bytes of SQL statements */
-    SET_MAX = 64 << 20,        /* max bytes of a GTID set */
-    EMPTY_MAX = 20             /* print empty transactions for at most this many GTIDs */
-};
+constexpr int FILES_LISTED = 3;    /* without a dump, list the events of this many binlog files */
+constexpr int EVENTS_LISTED = 200; /* list at most this many events */
+constexpr int INFO_MAX = 120;      /* print at most this many bytes of an event's content */
+constexpr int STATEMENTS_MAX = 64 << 10; /* max bytes of SQL statements */
+constexpr int SET_MAX = 64 << 20;        /* max bytes of a GTID set */
+constexpr int EMPTY_MAX = 20;            /* print empty transactions for at most this many GTIDs */
 
 struct listing {
     struct run *r;

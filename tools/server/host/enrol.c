@@ -30,7 +30,7 @@
 
 #define UNFINISHED ".new" /* ends the name of a file that the gate does not use yet */
 
-enum { LOGIN_S = 2 }; /* a new account may take this long to reach the node's workers */
+constexpr int LOGIN_S = 2; /* a new account may take this long to reach the node's workers */
 
 static bool enrol_send(struct run *r, struct enrolment *e, const struct token_request *request)
 {

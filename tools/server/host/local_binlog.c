@@ -19,7 +19,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
-enum { INDEX_MAX = 64 << 20 }; /* bytes */
+constexpr int INDEX_MAX = 64 << 20; /* bytes */
 
 /* Goes through the files, from the newest to the oldest. */
 struct binlog_walk {

@@ -24,7 +24,7 @@
     "Run this command as root or as the server's user, and name the server's configuration file with --server-config FILE"
 /* clang-format on */
 
-enum { TEXT_MAX = 16 << 20 }; /* max bytes of a file */
+constexpr int TEXT_MAX = 16 << 20; /* max bytes of a file */
 
 /* ---- files ---- */
 

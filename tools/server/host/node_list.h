@@ -15,7 +15,7 @@
 
 #include "tools/common/client/node.h"
 
-enum { NODE_LIST_MAX = 1 << 20 }; /* bytes */
+constexpr int NODE_LIST_MAX = 1 << 20; /* bytes */
 
 /* Makes a list with one node. `authorities`: more certificates to trust; may be "". */
 void node_list_begin(struct buf *list, const char *authorities, const char *address,

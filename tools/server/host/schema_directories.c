@@ -21,7 +21,8 @@
 #define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
 #define RESERVED_SUFFIX "@@@" /* follows a name that Windows reserves */
 
-enum { DIGITS = 4 }; /* of a character in `codes`, which is a schema's name as hexadecimal UCS-2 */
+/* of a character in `codes`, which is a schema's name as hexadecimal UCS-2 */
+constexpr int DIGITS = 4;
 
 /* Writes the usual form of the first character. Returns true if it may have the short form instead.
  */

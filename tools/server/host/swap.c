@@ -17,7 +17,7 @@
 #define MOVING SWAP_DIR "/moving"
 #define ASIDE SWAP_DIR "/aside"
 
-enum { INDEX_MAX = 64 << 20 }; /* bytes */
+constexpr int INDEX_MAX = 64 << 20; /* bytes */
 
 static const char *const STAYING[] = {
     ".*", SWAP_PARENT, "lost+found", "*.pem", "mysqld-auto.cnf", GATE_NAME "*", nullptr};

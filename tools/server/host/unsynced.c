@@ -16,7 +16,8 @@
 
 #define UNKNOWN "?"
 
-enum { DIRECTORIES = 6, BOOT_ID_LENGTH = 36 };
+constexpr int DIRECTORIES = 6;
+constexpr int BOOT_ID_LENGTH = 36;
 
 static const char *const STAGE_NAMES[] = {"", "relaxed", "recovering", "failed", "diverged"};
 

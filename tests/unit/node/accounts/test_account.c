@@ -90,7 +90,7 @@ static void the_narrowest_host_wins(void)
     static const char *const cases[][2] = {{"10.1.2.3", "10.1.2.3"},   {"10.1.2.4", "10.1.0.0/16"},
                                            {"10.2.0.1", "10.0.0.0/8"}, {"11.0.0.1", "%"},
                                            {"127.0.0.1", "localhost"}, {"localhost", "localhost"}};
-    enum { N = sizeof hosts / sizeof *hosts };
+    constexpr int N = sizeof hosts / sizeof *hosts;
     struct user_account users[N + 1];
     for (size_t turn = 0; turn < N; turn++) {
         memset(users, 0, sizeof users);

@@ -10,7 +10,7 @@
 #include "tests/sim/env_sim.h"
 
 #define CONTROL_UUID "85a05a83-e51f-11f1-a45c-02fc00000001"
-enum { CONTROL_STATEMENTS_MAX = 400 };
+constexpr int CONTROL_STATEMENTS_MAX = 400;
 
 #define STEPS(array) .steps = (array), .n = sizeof(array) / sizeof *(array)
 

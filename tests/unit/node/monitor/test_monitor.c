@@ -725,7 +725,7 @@ static void the_verdict_says_why(void)
 
 /* ---- the client ---- */
 
-enum { PORT = 3306 };
+constexpr int PORT = 3306;
 
 struct fake { /* the server, with one connection */
     struct env_listener *listener;
@@ -1046,7 +1046,7 @@ static void start_timer(struct env_timer *, uint64_t)
 /* The log grows by 100 bytes each second for two days. */
 static void a_replica_can_be_days_behind(void)
 {
-    enum { DAYS_S = 2 * 86400 };
+    constexpr int DAYS_S = 2 * 86400;
     static const struct env_ops ops = {.now = tell_now,
                                        .timer_open = keep_timer,
                                        .timer_start = start_timer,

@@ -234,7 +234,8 @@ struct session_row {
 static void summarize(struct process_summary *summary, struct process_context context,
                       const struct session_row *rows, size_t n, size_t copies)
 {
-    enum { COLUMNS = 8, ANSWER_MAX = 8 << 20 };
+    constexpr int COLUMNS = 8;
+    constexpr int ANSWER_MAX = 8 << 20;
     struct wire *server = wire_new(ANSWER_MAX), *client = wire_new(ANSWER_MAX);
     struct column columns[COLUMNS];
     struct result list;

@@ -25,7 +25,7 @@
 
 /* ---- a node ---- */
 
-enum { FILES_MAX = 8 };
+constexpr int FILES_MAX = 8;
 
 static struct node {
     struct config config;

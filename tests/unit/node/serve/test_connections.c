@@ -22,10 +22,14 @@
 /* WIDTH: connections in each round. LEAST: if fewer are possible, the test is skipped.
  * OWN_DESCRIPTORS: descriptors for other files. LIMIT_WANTED: the limit of open files to ask for.
  */
-enum { WIDTH = 10000, ROUNDS = 3, LEAST = 1000, OWN_DESCRIPTORS = 200, LIMIT_WANTED = 24000 };
+constexpr int WIDTH = 10000;
+constexpr int ROUNDS = 3;
+constexpr int LEAST = 1000;
+constexpr int OWN_DESCRIPTORS = 200;
+constexpr int LIMIT_WANTED = 24000;
 /* Descriptors that may be added: the newest binlog file and its index. Storage opens them shortly
  * after the node has begun to serve. */
-enum { KEPT = 2 };
+constexpr int KEPT = 2;
 
 /* ---- the clients, in another process ---- */
 

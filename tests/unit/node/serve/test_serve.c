@@ -566,7 +566,9 @@ static void take_position(void *arg, const struct serve_replica *replica)
  * gets everything. */
 static void slow_reader_is_bounded(void)
 {
-    enum { SIZE = 8 << 20, BOUND = 2 << 20 }; /* bytes; BOUND includes the buffers of the kernel */
+    /* bytes; BOUND includes the buffers of the kernel */
+    constexpr int SIZE = 8 << 20;
+    constexpr int BOUND = 2 << 20;
     struct client c;
     struct buf want;
     uint64_t at = 0;
@@ -687,7 +689,9 @@ static void closes_with_all_open(void)
 /* Above the limit, new clients get an error that says so. The sessions that are open go on. */
 static void limits_connections(void)
 {
-    enum { LIMIT = 8, QUOTA = 6, REFUSED = 5 };
+    constexpr int LIMIT = 8;
+    constexpr int QUOTA = 6;
+    constexpr int REFUSED = 5;
     struct client in[QUOTA], out[REFUSED];
     node_begin(FLAVOUR_MYSQL);
     node_serve();
@@ -719,7 +723,8 @@ static void limits_connections(void)
 /* Clients that connect and send nothing must not keep others out. */
 static void silence_takes_no_places(void)
 {
-    enum { LIMIT = 5, SILENT = LIMIT + 320 /* the reserve, and that of the local socket */ };
+    constexpr int LIMIT = 5;
+    constexpr int SILENT = LIMIT + 320; /* the reserve, and that of the local socket */
     int silent[SILENT];
     struct client c;
     node_begin(FLAVOUR_MYSQL);

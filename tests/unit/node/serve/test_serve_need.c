@@ -11,7 +11,8 @@
 
 /* UP_S: seconds since the node was started. After a minute it no longer waits for replicas that
  * have not come back. */
-enum { FILES = 3, UP_S = 61 };
+constexpr int FILES = 3;
+constexpr int UP_S = 61;
 
 static const char *const NAMES[FILES] = {"mysql-bin.000001", "mysql-bin.000002",
                                          "mysql-bin.000003"};

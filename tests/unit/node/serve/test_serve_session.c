@@ -135,7 +135,11 @@ static void a_wrong_change_is_the_end(void)
 
 /* LOG_FILES: files in the store. SLOW: replicas that do not read. EACH, ALL: bytes that may wait
  * for one replica, and for all together. LEAST: bytes that may wait for a replica in any case. */
-enum { LOG_FILES = 120, SLOW = 20, EACH = 64 << 10, ALL = 256 << 10, LEAST = 16 << 10 };
+constexpr int LOG_FILES = 120;
+constexpr int SLOW = 20;
+constexpr int EACH = 64 << 10;
+constexpr int ALL = 256 << 10;
+constexpr int LEAST = 16 << 10;
 
 /* Stores one sample file many times under different names: more bytes than sockets hold. Returns
  * how many bytes a replica gets. */
@@ -225,7 +229,8 @@ static bool open_with_gtids(struct client *c, const struct buf *gtids)
  * left, others get in. */
 static void gtids_of_replicas_cost_what_they_may(void)
 {
-    enum { GTIDS = 600000, REPLICAS = 6 };
+    constexpr int GTIDS = 600000;
+    constexpr int REPLICAS = 6;
     struct client c[REPLICAS], later;
     struct gtid gtid = {.flavour = FLAVOUR_MYSQL, .uuid = {1}, .gno = 1};
     struct gtid_set *have = gtid_set_new(FLAVOUR_MYSQL);
@@ -268,7 +273,8 @@ static void put_event(struct buf *out, const void *body, size_t n)
     event_crc_set(out->data + at, size);
 }
 
-enum { LARGE = 40 << 20, WAITING = 5 };
+constexpr int LARGE = 40 << 20;
+constexpr int WAITING = 5;
 
 /* Stores a file with a format description, a statement of `size` bytes and a small one. The caller
  * frees `file`. Returns where the large statement begins. */

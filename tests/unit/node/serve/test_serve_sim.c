@@ -16,7 +16,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CLIENTS = 12, SAMPLE_MAX = 1 << 20 };
+constexpr int CLIENTS = 12;
+constexpr int SAMPLE_MAX = 1 << 20;
 
 static uint8_t sample[SAMPLE_MAX];
 static size_t sample_size;

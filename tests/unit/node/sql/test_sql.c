@@ -157,7 +157,7 @@ static void too_many_tokens(void)
 
 static void the_loop_reads_short_texts(void)
 {
-    enum { LONG = 20000 };
+    constexpr int LONG = 20000;
     char *text = mem_new(LONG + 1);
     struct rig rig;
     rig_open(&rig, FLAVOUR_MYSQL, SQL_ALL_ROLES);
@@ -200,7 +200,7 @@ static const char *const statements[] = {
     "HELP 'SHOW'",
 };
 
-enum { N_STATEMENTS = sizeof statements / sizeof *statements };
+constexpr int N_STATEMENTS = sizeof statements / sizeof *statements;
 
 /* The copy has exactly the size of the text, so a sanitizer sees a read past its end. */
 static void run_exactly(struct rig *rig, const char *text, size_t n)

@@ -61,7 +61,8 @@ static void long_data_is_text_whatever_its_type(void)
 
 /* ---- a client ---- */
 
-enum { PACKETS = 64, PACKET_SIZE = 120 };
+constexpr int PACKETS = 64;
+constexpr int PACKET_SIZE = 120;
 static struct {
     uint8_t data[PACKET_SIZE];
     size_t n;
@@ -184,7 +185,8 @@ static void statements_run_prepared(void)
 
 static void statements_are_bounded(void)
 {
-    enum { LIMIT = 1024, LARGE = 1000000 };
+    constexpr int LIMIT = 1024;
+    constexpr int LARGE = 1000000;
     struct client c;
     node_begin(FLAVOUR_MYSQL);
     node_serve();
@@ -264,7 +266,9 @@ static void count_ends(struct client *, const struct packet *p)
  * its statements. It goes on when the client reads. */
 static void a_client_that_does_not_read_stops_its_statements(void)
 {
-    enum { STATEMENTS = 1000, VALUE = 10000, QUIET_US = 300000 };
+    constexpr int STATEMENTS = 1000;
+    constexpr int VALUE = 10000;
+    constexpr int QUIET_US = 300000;
     struct client c;
     struct buf text;
     node_begin(FLAVOUR_MYSQL);

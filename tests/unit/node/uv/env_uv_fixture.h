@@ -11,7 +11,7 @@
 
 #include <dirent.h>
 
-enum { PATIENCE_S = 120 };
+constexpr int PATIENCE_S = 120;
 
 static struct env *env;
 static struct env_timer watchdog;

@@ -21,7 +21,8 @@
 
 /* ---- messages ---- */
 
-enum { SENDERS = 4, POSTS = 5000 };
+constexpr int SENDERS = 4;
+constexpr int POSTS = 5000;
 
 struct order {
     unsigned next[SENDERS];
@@ -322,7 +323,7 @@ static void timers_fire_in_order_and_never_early(void)
  * so a timer could fire too early. */
 static void timers_are_not_early_within_a_millisecond(void)
 {
-    enum { ALARMS = 200 };
+    constexpr int ALARMS = 200;
     static struct alarm a[ALARMS];
     int early = 0, fired = 0;
     begin();
@@ -426,7 +427,8 @@ struct scratch {
     struct errmsg em;
 };
 
-enum { DATA_BLOCKS = 160, ROOM = (DATA_BLOCKS + 3) * ENV_BLOCK };
+constexpr int DATA_BLOCKS = 160;
+constexpr int ROOM = (DATA_BLOCKS + 3) * ENV_BLOCK;
 
 static struct scratch file_begin(const char *dir, int flags)
 {

@@ -328,7 +328,7 @@ static void listens_on_a_name(void)
 
 static void pause_pushes_back(void)
 {
-    enum { BYTES = 32 << 20 };
+    constexpr int BYTES = 32 << 20;
     struct door d = {.accepted = 0};
     struct side c = {.stop_on_drained = true};
     begin();
@@ -361,7 +361,9 @@ static void pause_pushes_back(void)
 /* Puts small and large bodies, more than one write can gather, and a packet of two fragments. */
 static void put_bodies(struct wire *w, const uint8_t *bytes)
 {
-    enum { BODIES = 3 * SPANS_MAX, PIECE = 1 << 20, PIECES = 17 };
+    constexpr int BODIES = 3 * SPANS_MAX;
+    constexpr int PIECE = 1 << 20;
+    constexpr int PIECES = 17;
     uint32_t sizes[BODIES];
     for (uint32_t i = 0; i < BODIES; i++) {
         sizes[i] = i % 3 ? 2040 + i : i + 1;
@@ -607,7 +609,7 @@ static void message_that_failed_closes(void)
  * test proves nothing. */
 static bool close_sends_the_rest(void)
 {
-    enum { BYTES = 16 << 20 };
+    constexpr int BYTES = 16 << 20;
     struct door d = {.server = {.stop_on_closed = true, .close_in = 'e'}};
     struct side c = {.closed = false};
     pair_open(&d, &c);

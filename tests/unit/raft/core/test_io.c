@@ -15,7 +15,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { APPENDS = 4, PAYLOAD = 64 };
+constexpr int APPENDS = 4;
+constexpr int PAYLOAD = 64;
 
 struct node {
     struct env *env;

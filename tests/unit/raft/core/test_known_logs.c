@@ -15,7 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { ROUNDS = 6, STEPS_MAX = 40 };
+constexpr int ROUNDS = 6;
+constexpr int STEPS_MAX = 40;
 
 struct fix {
     struct env *loop, *writer;

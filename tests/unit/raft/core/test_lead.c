@@ -23,7 +23,10 @@
 
 /* All times in ms. The second voter asks for votes 100 ms after the first one. More than half of
  * the elections must be over before that. */
-enum { SEEDS = 5, DEAD_MOST_MS = 500, DEAD_MEDIAN_MS = 90, SILENT_MOST_MS = 1400 };
+constexpr int SEEDS = 5;
+constexpr int DEAD_MOST_MS = 500;
+constexpr int DEAD_MEDIAN_MS = 90;
+constexpr int SILENT_MOST_MS = 1400;
 
 static struct world w;
 static unsigned failures;
@@ -267,7 +270,9 @@ static bool all_have_applied(struct world *world)
  * later. One packet in a hundred is late in this network, so a few rounds may take longer. */
 static void followers_hear_of_a_commit_at_once(void)
 {
-    enum { ROUNDS = 20, LATE_MOST = 3, SOON_MS = 2 };
+    constexpr int ROUNDS = 20;
+    constexpr int LATE_MOST = 3;
+    constexpr int SOON_MS = 2;
     int late = 0;
     size_t leader = lead(unit_seed())->number;
     for (int i = 0; i < ROUNDS; i++) {
@@ -1101,7 +1106,8 @@ static void a_replaced_directory_is_told_by_a_newer_one_of_a_member(void)
  * forever would not be noticed. */
 static void idle_members_say_little(void)
 {
-    enum { SECONDS = 10, EVENTS_MOST = 3000 };
+    constexpr int SECONDS = 10;
+    constexpr int EVENTS_MOST = 3000;
     lead(unit_seed());
     uint64_t before = sim_events(w.sim);
     world_run(&w, SECONDS * ENV_S);
@@ -1116,7 +1122,8 @@ static void idle_members_say_little(void)
  * messages for that would cost a third more. */
 static void a_row_of_commits_needs_few_messages(void)
 {
-    enum { ROUNDS = 500, EVENTS_MOST = 32 };
+    constexpr int ROUNDS = 500;
+    constexpr int EVENTS_MOST = 32;
     size_t leader = lead(unit_seed())->number;
     uint64_t before = sim_events(w.sim);
     for (int i = 0; i < ROUNDS; i++) {

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MOST = 1 << 20 };
+constexpr int MOST = 1 << 20;
 
 static struct buf frame;
 

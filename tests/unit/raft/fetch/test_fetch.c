@@ -20,16 +20,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum {
-    FILES = 2,
-    PIECES = 4,
-    LEADER = 2,
-    OTHER = 3,
-    TERM = 7,
-    INDEX = 100,
-    WAITING_MAX = 64,
-    STEPS = 200000
-};
+constexpr int FILES = 2;
+constexpr int PIECES = 4;
+constexpr int LEADER = 2;
+constexpr int OTHER = 3;
+constexpr int TERM = 7;
+constexpr int INDEX = 100;
+constexpr int WAITING_MAX = 64;
+constexpr int STEPS = 200000;
 
 struct question {
     uint64_t peer;
@@ -394,7 +392,7 @@ static void an_offer_that_is_too_large_is_refused(void)
  * begin again: the fetch must continue where it was, even if a newer offer has come meanwhile. */
 static void a_disk_that_rests_begins_nothing_anew(void)
 {
-    enum { LONG_S = 30 };
+    constexpr int LONG_S = 30;
     struct rig r;
     rig_open_with(&r, "rests", 64);
     offer(&r);
@@ -552,7 +550,7 @@ static void has_part_of_first(struct rig *r, size_t size)
 /* There is no binlog/ in this test, so the fetch cannot even read the part that is here. */
 static void of_the_own_newest_file_only_the_end_is_fetched(void)
 {
-    enum { OWN = 3 * MESSAGE_PIECE_MAX + 100 };
+    constexpr int OWN = 3 * MESSAGE_PIECE_MAX + 100;
     struct rig r;
     struct buf tail;
     rig_open(&r, "end");
@@ -704,7 +702,7 @@ static void set_rate(struct rig *r, const char *rate)
  * change to the newer offer. */
 static void a_rate_keeps_no_newer_offer_waiting(void)
 {
-    enum { LONG_S = 120 };
+    constexpr int LONG_S = 120;
     struct rig r;
     bool taken = false;
     rig_open_with(&r, "waiting", 64);

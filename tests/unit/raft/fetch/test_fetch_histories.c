@@ -20,22 +20,20 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    HISTORIES = 360,
-    MOMENTS = 24,
-    FILES = 6,
-    PIECE = MESSAGE_PIECE_MAX,
-    FILE_SIZE_MAX = 3 * PIECE,
-    POOL = 4 << 20,
-    STEPS = 1500,       /* events in one run */
-    LAST_STEPS = 20000, /* more than the last fetch needs */
-    LEADER = 2,
-    OTHER = 3,
-    TERM = 7,
-    FIRST_INDEX = 100,
-    WAITING_MAX = 256,
-    STALL_S = 6, /* s; longer than fetch.c waits for anything */
-};
+constexpr int HISTORIES = 360;
+constexpr int MOMENTS = 24;
+constexpr int FILES = 6;
+constexpr int PIECE = MESSAGE_PIECE_MAX;
+constexpr int FILE_SIZE_MAX = 3 * PIECE;
+constexpr int POOL = 4 << 20;
+constexpr int STEPS = 1500;       /* events in one run */
+constexpr int LAST_STEPS = 20000; /* more than the last fetch needs */
+constexpr int LEADER = 2;
+constexpr int OTHER = 3;
+constexpr int TERM = 7;
+constexpr int FIRST_INDEX = 100;
+constexpr int WAITING_MAX = 256;
+constexpr int STALL_S = 6; /* s; longer than fetch.c waits for anything */
 
 struct bytes {
     const uint8_t *data;

@@ -6,7 +6,8 @@
 
 #include <stdio.h>
 
-enum { MB = 1000000, FILE_MB = 1000 };
+constexpr int MB = 1000000;
+constexpr int FILE_MB = 1000;
 
 struct rig {
     struct fetch_trend trend;

@@ -11,7 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { NODES = 3, FRAME_MOST = 1 << 16 };
+constexpr int NODES = 3;
+constexpr int FRAME_MOST = 1 << 16;
 
 static struct env *env;
 static char dirs[NODES + 1][400];

@@ -8,7 +8,8 @@
 
 #include <string.h>
 
-enum { PAUSE_MS = 300, MEMBERS = 2 };
+constexpr int PAUSE_MS = 300;
+constexpr int MEMBERS = 2;
 
 static const char *const addresses[MEMBERS] = {"node1:1", "node2:1"};
 

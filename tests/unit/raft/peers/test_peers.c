@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FRAME_MOST = MESSAGE_HEAD + MESSAGE_MAX };
+constexpr int FRAME_MOST = MESSAGE_HEAD + MESSAGE_MAX;
 
 /* The real side is node 1, on host a, port 1. The puppet is node 2, on host b. */
 struct side {
@@ -434,7 +434,8 @@ static void what_is_no_message_ends_a_visit(void)
 
 static void strangers_are_few_and_do_not_stay(void)
 {
-    enum { MANY = 50, MOST = 32 };
+    constexpr int MANY = 50;
+    constexpr int MOST = 32;
     struct puppet_conn *c[MANY];
     unsigned open = 0;
     begin(PUPPET_WELCOMES, true);

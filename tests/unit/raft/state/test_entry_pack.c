@@ -10,7 +10,8 @@
 #include <string.h>
 #include <time.h>
 
-enum { BYTES = 100000, GTIDS = 50 };
+constexpr int BYTES = 100000;
+constexpr int GTIDS = 50;
 
 static bool pack_in_place(struct buf *entry)
 {

@@ -149,7 +149,8 @@ static void files_grow_and_are_cut(void)
  * divided into entries. */
 static void proof_does_not_depend_on_the_cuts(void)
 {
-    enum { N = 3000, TXNS = 12 };
+    constexpr int N = 3000;
+    constexpr int TXNS = 12;
     struct rng rng;
     uint8_t bytes[N];
     uint64_t ends[TXNS];

@@ -19,7 +19,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MODEL_MAX = 4000, BATCH_MAX = 8, CRASHES = 12 };
+constexpr int MODEL_MAX = 4000;
+constexpr int BATCH_MAX = 8;
+constexpr int CRASHES = 12;
 
 /* The content of a record is generated from `fill`, so three numbers are enough to remember it. */
 struct modelled {

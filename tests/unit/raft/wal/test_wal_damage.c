@@ -21,7 +21,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { WRITES = 7, PER_WRITE = 3 };
+constexpr int WRITES = 7;
+constexpr int PER_WRITE = 3;
 
 #define SEGMENT "/d/wal-0000000000000001"
 
@@ -510,7 +511,7 @@ static int open_vote(struct env *env, struct errmsg *em)
 
 static void every_bit_of_the_vote(struct env *env, struct sim_host *host)
 {
-    enum { SLOT_BYTES = 40 };
+    constexpr int SLOT_BYTES = 40;
     struct vote *vote;
     struct errmsg em = {""};
     UNIT_REQUIRE(vote_open(env, "/d", &vote, &em) == 0);

@@ -16,7 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ENTRIES = 40, BIG = 1 << 20 };
+constexpr int ENTRIES = 40;
+constexpr int BIG = 1 << 20;
 
 static int drop(const char *path, const struct stat *, int, struct FTW *)
 {
