@@ -40,12 +40,13 @@
 #include <stdio.h>
 #include <string.h>
 
-/* seconds that a leader waits at most for its successor before it stops */
-constexpr int TRANSFER_S = 1;
-constexpr int TRANSFER_LOOK_MS = 5; /* milliseconds between two checks whether another node leads */
-/* seconds after the start until clients from the network are admitted, unless this node leads
+/* the time that a leader waits at most for its successor before it stops */
+constexpr struct duration TRANSFER_TIME = SECONDS(1);
+/* the time between two checks whether another node leads */
+constexpr struct duration TRANSFER_LOOK_TIME = MILLISECONDS(5);
+/* the time after the start until clients from the network are admitted, unless this node leads
  * earlier */
-constexpr int ADMIT_AFTER_S = 2;
+constexpr struct duration ADMIT_AFTER = SECONDS(2);
 
 struct daemon {
     struct env *loop;
@@ -69,8 +70,8 @@ struct daemon {
     void *refused_arg;
     struct env_msg refresh_msg;
     struct env_timer transfer;
-    uint64_t transfer_until;
-    /* fires ADMIT_AFTER_S after the start, and admits clients from the network */
+    struct instant transfer_until;
+    /* fires ADMIT_AFTER after the start, and admits clients from the network */
     struct env_timer admit_timer;
     bool view_stale, settings_changed, credential_changed;
     bool leading;
@@ -181,7 +182,7 @@ static void apply_changes(struct env_msg *msg)
     }
 }
 
-/* Admits clients from the network ADMIT_AFTER_S after the start. If the cluster has a leader, this
+/* Admits clients from the network ADMIT_AFTER after the start. If the cluster has a leader, this
  * node has normally received the newest state from it by now. Without a leader nothing newer can
  * arrive, so this node serves what it has.
  *
@@ -197,7 +198,7 @@ static void admission_timer_fired(struct env_timer *timer)
         serve_admit(d->serve);
     } else {
         serve_turn_away(d->serve);
-        env_timer_start(timer, ADMIT_AFTER_S * ENV_S);
+        env_timer_start(timer, ADMIT_AFTER);
     }
 }
 
@@ -238,11 +239,12 @@ static void log_source_change(const struct daemon *d)
     bool matters = h->step == SOURCE_CHANGE_BEGUN || h->step == SOURCE_CHANGE_WRITABLE ||
                    h->step >= SOURCE_CHANGE_UNDOING;
     char more[sizeof h->cause + 16] = "";
-    uint64_t ms;
+    struct duration duration;
     if (h->step == SOURCE_CHANGE_BEGUN && h->cause[0]) {
         snprintf(more, sizeof more, ": %s", h->cause);
-    } else if (source_change_down_ms(h, &ms)) {
-        snprintf(more, sizeof more, " writes_down_ms=%llu", (unsigned long long)ms);
+    } else if (source_change_downtime(h, &duration)) {
+        snprintf(more, sizeof more, " writes_down_ms=%llu",
+                 (unsigned long long)duration_ms(duration));
     }
     env_log(d->loop, matters ? ENV_INFO : ENV_DEBUG,
             "source: change=%llu kind=%s step=%s old=%s:%u new=%s:%u%s",
@@ -605,7 +607,7 @@ static int open_parts(struct daemon *d, struct errmsg *em)
     d->control.serve = d->serve = d->listener;
     if (!rv) {
         env_timer_open(d->loop, &d->admit_timer, admission_timer_fired);
-        env_timer_start(&d->admit_timer, ADMIT_AFTER_S * ENV_S);
+        env_timer_start(&d->admit_timer, ADMIT_AFTER);
     }
     return rv;
 }
@@ -625,20 +627,21 @@ int daemon_start(struct env *env, const struct config *config, struct daemon **o
 static void renewal_timer_fired(struct env_timer *timer)
 {
     struct daemon *d = CONTAINER_OF(timer, struct daemon, renewal_timer);
-    env_timer_start(timer, ENV_S);
+    env_timer_start(timer, SECONDS(1));
     services_renew(&d->control);
 }
 
 void daemon_begin_renewals(struct daemon *d)
 {
     env_timer_open(d->loop, &d->renewal_timer, renewal_timer_fired);
-    env_timer_start(&d->renewal_timer, ENV_S);
+    env_timer_start(&d->renewal_timer, SECONDS(1));
 }
 
 void daemon_status(struct daemon *d, char *text, size_t size)
 {
     char reason[512];
-    uint64_t since, leader = cluster_leader(d->cluster);
+    struct wall_time since;
+    uint64_t leader = cluster_leader(d->cluster);
     if (leader && leader != cluster_id(d->cluster)) {
         snprintf(text, size, "node %llu leads, and this node follows it",
                  (unsigned long long)leader);
@@ -649,7 +652,7 @@ void daemon_status(struct daemon *d, char *text, size_t size)
     }
 }
 
-uint64_t daemon_writing(const struct daemon *d)
+struct duration daemon_writing(const struct daemon *d)
 {
     return cluster_writing(d->cluster);
 }
@@ -712,8 +715,8 @@ static void stop_parts(struct daemon *d)
 static void transfer_timer_fired(struct env_timer *timer)
 {
     struct daemon *d = CONTAINER_OF(timer, struct daemon, transfer);
-    if (d->leading && env_now(d->loop) < d->transfer_until) {
-        env_timer_start(timer, TRANSFER_LOOK_MS * ENV_MS);
+    if (d->leading && time_lt(env_now(d->loop), d->transfer_until)) {
+        env_timer_start(timer, TRANSFER_LOOK_TIME);
     } else {
         stop_parts(d);
     }
@@ -729,8 +732,8 @@ void daemon_stop(struct daemon *d, void (*stopped)(void *arg), void *arg)
     if (d->leading && cluster_voters(d->cluster) > 1 && !cluster_transfer(d->cluster, 0)) {
         env_timer_open(d->loop, &d->transfer, transfer_timer_fired);
         env_log(d->loop, ENV_INFO, "node: transferring leadership before stopping");
-        d->transfer_until = env_now(d->loop) + TRANSFER_S * ENV_S;
-        env_timer_start(&d->transfer, TRANSFER_LOOK_MS * ENV_MS);
+        d->transfer_until = env_after(d->loop, TRANSFER_TIME);
+        env_timer_start(&d->transfer, TRANSFER_LOOK_TIME);
         return;
     }
     stop_parts(d);

@@ -26,8 +26,8 @@ void daemon_begin_renewals(struct daemon *daemon);
 /* Writes one line: whether commits are protected, or which other node leads. Only the leader knows
  * whether they are protected. */
 void daemon_status(struct daemon *daemon, char *text, size_t size);
-/* How long the current write to the Raft log has been running, ns. 0: nothing is being written. */
-uint64_t daemon_writing(const struct daemon *daemon);
+/* How long the current write to the Raft log has been running. 0: nothing is being written. */
+struct duration daemon_writing(const struct daemon *daemon);
 /* For SIGHUP: reads the certificate for clients again. New sessions get the new one. Errors are
  * logged. */
 void daemon_reload(struct daemon *daemon);

@@ -8,8 +8,8 @@
 
 #include <malloc.h>
 
-constexpr int LOOK_S = 5;
-constexpr int QUIET_ENTRIES = 128; /* in LOOK_S seconds */
+constexpr struct duration LOOK_TIME = SECONDS(5);
+constexpr int QUIET_ENTRIES = 128; /* in LOOK_TIME */
 constexpr int QUIET_BYTES = 512 << 10;
 
 static struct {
@@ -31,14 +31,14 @@ static void trim_if_quiet(struct env_timer *timer)
     }
     memory.index = index;
     memory.bytes = bytes;
-    env_timer_start(timer, LOOK_S * ENV_S);
+    env_timer_start(timer, LOOK_TIME);
 }
 
 void free_memory_begin(const struct control *control)
 {
     memory.control = control;
     env_timer_open(control->loop, &memory.timer, trim_if_quiet);
-    env_timer_start(&memory.timer, LOOK_S * ENV_S);
+    env_timer_start(&memory.timer, LOOK_TIME);
 }
 
 void free_memory_stop(void)

@@ -17,15 +17,15 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-constexpr int LOOK_S = 2;
-constexpr int COUNT_EVERY_S = 60;
-constexpr int ALMOST_FULL_EVERY_S = 10;
+constexpr struct duration LOOK_TIME = SECONDS(2);
+constexpr struct duration COUNT_EVERY = SECONDS(60);
+constexpr struct duration ALMOST_FULL_EVERY = SECONDS(10);
 
 static struct {
     struct control *control;
     char dir[4096];
     struct env_timer timer;
-    uint64_t counted_at;
+    struct instant counted_at;
     bool was_almost_full;
     struct env *thread; /* NULL unless it is counting */
     struct env_msg msg;
@@ -88,16 +88,16 @@ static void count_if_due(struct env_timer *timer)
 {
     struct env *loop = neighbours.control->loop;
     bool is_almost_full = disk_own_need(neighbours.control).wanted > 0;
-    uint64_t every = !is_almost_full              ? COUNT_EVERY_S
-                     : neighbours.was_almost_full ? ALMOST_FULL_EVERY_S
-                                                  : 0;
+    struct duration every = !is_almost_full              ? COUNT_EVERY
+                            : neighbours.was_almost_full ? ALMOST_FULL_EVERY
+                                                         : DURATION_ZERO;
     neighbours.was_almost_full = is_almost_full;
-    if (!neighbours.thread && env_now(loop) - neighbours.counted_at >= every * ENV_S &&
+    if (!neighbours.thread && time_ge(env_since(loop, neighbours.counted_at), every) &&
         !env_spawn(loop, "neighbours", &neighbours.thread)) {
         neighbours.counted_at = env_now(loop);
         env_post_run(neighbours.thread, &neighbours.msg, count_on_thread);
     }
-    env_timer_start(timer, LOOK_S * ENV_S);
+    env_timer_start(timer, LOOK_TIME);
 }
 
 static void set_directory(const char *config_path)
@@ -123,7 +123,7 @@ void neighbours_begin(struct control *control, const char *config_path)
     neighbours.counted_at = env_now(control->loop);
     control->disk_neighbours = count_neighbours();
     env_timer_open(control->loop, &neighbours.timer, count_if_due);
-    env_timer_start(&neighbours.timer, LOOK_S * ENV_S);
+    env_timer_start(&neighbours.timer, LOOK_TIME);
 }
 
 void neighbours_stop(void)

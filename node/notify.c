@@ -21,8 +21,9 @@ static struct {
     struct env *loop;
     struct daemon *daemon; /* NULL before notify_begin, and when the node stops */
     struct env_timer timer;
-    /* ns without a sign of life after which the service manager restarts the node; 0: never */
-    uint64_t watchdog;
+    /* the time without a sign of life after which the service manager restarts the node; 0: never
+     */
+    struct duration watchdog;
     char status[STATUS_SIZE];
 } notify;
 
@@ -37,17 +38,17 @@ static void notify_timer_fired(struct env_timer *timer)
         memcpy(notify.status, status, sizeof status);
         service_notify("STATUS=%s", status);
     }
-    if (notify.watchdog && daemon_writing(notify.daemon) < notify.watchdog) {
+    if (time_is_set(notify.watchdog) && time_lt(daemon_writing(notify.daemon), notify.watchdog)) {
         service_notify("WATCHDOG=1");
     }
-    env_timer_start(timer, ENV_S);
+    env_timer_start(timer, SECONDS(1));
 }
 
-static uint64_t read_watchdog(void)
+static struct duration read_watchdog(void)
 {
     const char *us = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");
     bool ours = !pid || strtol(pid, nullptr, 10) == (long)getpid();
-    return us && ours ? strtoull(us, nullptr, 10) * 1000 : 0;
+    return us && ours ? MICROSECONDS(strtoull(us, nullptr, 10)) : DURATION_ZERO;
 }
 
 void notify_begin(struct env *loop, struct daemon *daemon)
@@ -59,7 +60,7 @@ void notify_begin(struct env *loop, struct daemon *daemon)
     notify.daemon = daemon;
     notify.watchdog = read_watchdog();
     env_timer_open(loop, &notify.timer, notify_timer_fired);
-    env_timer_start(&notify.timer, 0);
+    env_timer_start(&notify.timer, DURATION_ZERO);
     service_notify("READY=1");
 }
 

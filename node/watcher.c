@@ -26,7 +26,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-constexpr int LOOK_MS = 500; /* between two checks whether holdfast-watch runs as it should */
+/* between two checks whether holdfast-watch runs as it should */
+constexpr struct duration LOOK_TIME = MILLISECONDS(500);
 
 static struct {
     struct env *loop;
@@ -115,7 +116,7 @@ static void watcher_timer_fired(struct env_timer *timer)
             start_program(&listen);
         }
     }
-    env_timer_start(timer, LOOK_MS * ENV_MS);
+    env_timer_start(timer, LOOK_TIME);
 }
 
 uint32_t watcher_find_uid(void)
@@ -153,7 +154,7 @@ void watcher_begin(const struct control *control)
     watcher.loop = loop;
     watcher.config = config;
     env_timer_open(loop, &watcher.timer, watcher_timer_fired);
-    env_timer_start(&watcher.timer, 0);
+    env_timer_start(&watcher.timer, DURATION_ZERO);
 }
 
 void watcher_stopping(void)

@@ -21,9 +21,9 @@
 constexpr int PATH_BYTES = 4096;
 /* the followers are told of a commit with a delay if it comes within this time of the last
  * one */
-constexpr int OFTEN_MS = 3;
+constexpr struct duration OFTEN_TIME = MILLISECONDS(3);
 /* max time of that delay; a new entry may tell the followers meanwhile */
-constexpr int TELL_MS = 2;
+constexpr struct duration TELL_TIME = MILLISECONDS(2);
 
 /* ---- reacting to libraft ---- */
 
@@ -62,7 +62,7 @@ static void cluster_note_leader(struct cluster *c)
         return;
     }
     c->led_by = id;
-    c->leaderless_since = id ? 0 : env_wall(c->loop);
+    c->leaderless_since = id ? WALL_TIME_NONE : env_wall(c->loop);
     if (id) {
         env_log(c->loop, ENV_INFO, "raft: led by node=%llu term=%llu", (unsigned long long)id,
                 (unsigned long long)core_term(c->core));
@@ -81,15 +81,16 @@ static void cluster_tell_commit_now(struct env_timer *timer)
 
 /* Tells the followers of a commit, so that they send the transaction to their replicas. Each entry
  * also tells them of the commits before it. So while commits follow each other closely, this waits
- * for the next entry, but at most TELL_MS. After a pause it sends a message at once. A message of
+ * for the next entry, but at most TELL_TIME. After a pause it sends a message at once. A message of
  * its own for every commit would make a third more messages. */
 static void cluster_tell_commit(struct cluster *c)
 {
-    uint64_t commit = core_commit(c->core), now = env_now(c->loop);
+    uint64_t commit = core_commit(c->core);
+    struct instant now = env_now(c->loop);
     if (commit != c->commit) {
-        if (now - c->commit_at < OFTEN_MS * ENV_MS) {
+        if (time_lt(time_diff(now, c->commit_at), OFTEN_TIME)) {
             c->tells_later = true;
-            env_timer_start(&c->tell, TELL_MS * ENV_MS);
+            env_timer_start(&c->tell, TELL_TIME);
         }
         c->commit = commit;
         c->commit_at = now;
@@ -141,8 +142,8 @@ static void cluster_pump(void *owner)
     if (cluster_proposals_queued(c) || cluster_proposals_in_flight(c)) {
         c->busy_at = env_now(c->loop);
     }
-    bool calm = env_now(c->loop) - c->busy_at > CALM_AFTER_MS * ENV_MS;
-    core_set_heartbeat(c->core, calm ? CALM_MS : HEARTBEAT_MS);
+    bool calm = time_gt(env_since(c->loop, c->busy_at), CALM_AFTER);
+    core_set_heartbeat(c->core, calm ? duration_ms(CALM_TIME) : (int)duration_ms(HEARTBEAT_TIME));
     cluster_proposals_stored(c);
     if (c->leading && c->handler->progressed) {
         c->handler->progressed(c->owner);
@@ -642,9 +643,9 @@ GETTER(bool, cluster_transferring, core_is_transferring(c->core))
 GETTER(bool, cluster_is_storing, cluster_proposals_queued(c) || rio_writing(c->rio))
 GETTER(bool, cluster_formed, c->started)
 GETTER(bool, cluster_joining, c->formation.phase == FORMATION_JOINING)
-GETTER(uint64_t, cluster_leaderless_since, c->leaderless_since)
+GETTER(struct wall_time, cluster_leaderless_since, c->leaderless_since)
 GETTER(uint64_t, cluster_term, core_term(c->core))
-GETTER(uint64_t, cluster_writing, rio_write_age(c->rio))
+GETTER(struct duration, cluster_writing, rio_write_age(c->rio))
 GETTER(const struct latency *, cluster_log_writes, rio_writes(c->rio))
 GETTER(uint64_t, cluster_id, c->id)
 GETTER(const char *, cluster_name, c->formation.cluster)

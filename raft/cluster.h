@@ -67,12 +67,12 @@ enum cluster_reach : uint8_t {
     CLUSTER_REACH_SILENT
 };
 
-/* How far away the source is, and when it answered. All in ns of the loop's clock; 0: unknown. */
+/* How far away the source is, and when it answered. 0: unknown. */
 struct cluster_contact {
-    uint64_t round_trip; /* the shortest of the last few */
-    uint64_t last_round_trip;
-    uint64_t heard_at;    /* when the source last answered */
-    uint64_t heard_since; /* since when it has answered without a break */
+    struct duration round_trip; /* the shortest of the last few */
+    struct duration last_round_trip;
+    struct instant heard_at;    /* when the source last answered */
+    struct instant heard_since; /* since when it has answered without a break */
 };
 
 /* A member's measurements of its disk and of the source (raft/cluster_cost.c). 0: unknown. */
@@ -119,7 +119,7 @@ struct cluster_member_info {
     /* The member has sent a report, or is this node. Only then are the fields from `age` to
      * `incarnation` filled in. */
     bool reported;
-    uint64_t age; /* how old the report is, in ns */
+    struct duration age; /* how old the report is */
     char version[64];
     char serves_at[300];          /* host:port at which replicas reach it; "": none */
     char site[CLUSTER_SITE_SIZE]; /* the data centre or zone that it is in; "": not configured */
@@ -149,10 +149,11 @@ struct cluster_member_info {
     char loss[CLUSTER_LOSS_SIZE]; /* why the member asks for the alarm commits_lost; "": it does not
                                    */
     /* Only on the leader, of itself: for how long no other voter has said that, although the leader
-     * reaches enough of them, in ns. */
-    uint64_t only_link_for;
-    uint64_t behind_for;  /* only on the leader: for how long the voter has not caught up, in ns */
-    uint64_t at;          /* when the report came, in ns of the loop's clock */
+     * reaches enough of them. */
+    struct duration only_link_for;
+    /* only on the leader: for how long the voter has not caught up */
+    struct duration behind_for;
+    struct instant at;    /* when the report came */
     uint64_t incarnation; /* of the data directory that sent the report */
     /* what the operator wants this member to become (its plan); 0: there is no plan */
     enum member_goal goal;
@@ -257,15 +258,15 @@ struct cluster_fetch_text {
     char text[160];
 };
 struct cluster_fetch_text cluster_describe_fetch(const struct cluster_member_info *member);
-/* How long the current write to the log has taken so far, in ns; 0: nothing is being written. */
-uint64_t cluster_writing(const struct cluster *cluster);
+/* How long the current write to the log has taken so far; 0: nothing is being written. */
+struct duration cluster_writing(const struct cluster *cluster);
 /* Is a proposed entry not on this node's disk yet? */
 bool cluster_is_storing(const struct cluster *cluster);
 enum saturation cluster_saturation(const struct cluster *cluster); /* of this node */
 /* How long each write to the log took. */
 const struct latency *cluster_log_writes(const struct cluster *cluster);
-/* Since when no leader is known: wall clock in microseconds; 0: a leader is known. */
-uint64_t cluster_leaderless_since(const struct cluster *cluster);
+/* Since when no leader is known; 0: a leader is known. */
+struct wall_time cluster_leaderless_since(const struct cluster *cluster);
 size_t cluster_voters(const struct cluster *cluster);
 /* The cluster's id as text; "" while it has none. */
 const char *cluster_name(const struct cluster *cluster);
@@ -281,9 +282,10 @@ bool cluster_needs_replacement(const struct cluster *cluster);
  * E_BUSY (another transfer is under way), E_IO (its disk hangs). */
 int cluster_transfer(struct cluster *cluster, uint64_t to);
 /* A drained node leads only if no other voter can, and its reports tell the others that it is
- * drained. cluster_drain_for drains it for `ns` (0: ends that), independently of cluster_drain. */
+ * drained. cluster_drain_for drains it for `duration` (0: ends that), independently of
+ * cluster_drain. */
 void cluster_drain(struct cluster *cluster, bool drained);
-void cluster_drain_for(struct cluster *cluster, uint64_t ns);
+void cluster_drain_for(struct cluster *cluster, struct duration duration);
 /* The member in `infos` to which the lead will move by itself, because commits would clearly be
  * faster there. NULL: it stays where it is. */
 const struct cluster_member_info *cluster_faster_leader(const struct cluster *cluster,
@@ -331,10 +333,9 @@ void cluster_answer(struct cluster *cluster, uint64_t to, uint64_t ticket, const
 void cluster_answer_holder(struct cluster *cluster, uint64_t ticket, struct buf *answer);
 
 /* Asks all other members for a new report. Calls done(arg) when all reachable members have sent one
- * (cluster_infos: polled), after CLUSTER_POLL_S seconds, or when the cluster closes. It is never
- * called inside the call. Returns the number of the round: see `answered` in cluster_member_info.
- */
-constexpr int CLUSTER_POLL_S = 2;
+ * (cluster_infos: polled), after CLUSTER_POLL_TIME, or when the cluster closes. It is never called
+ * inside the call. Returns the number of the round: see `answered` in cluster_member_info. */
+constexpr struct duration CLUSTER_POLL_TIME = SECONDS(2);
 uint64_t cluster_poll(struct cluster *cluster, void (*done)(void *arg), void *arg);
 
 /* Calls done(arg, 0) when everything that was committed before this call is applied here and is in
@@ -350,11 +351,11 @@ struct cluster_log_bytes {
 };
 struct cluster_log_bytes cluster_log_bytes(const struct cluster *cluster);
 
-/* When the last applied proposal reached each stage, in ns of the loop's clock. Call this inside
- * done() of the proposal. `begun`: it was given to libraft. `stored`: it was in this node's own
- * log. `applied`: it was applied here, because a majority had it. */
+/* When the last applied proposal reached each stage. Call this inside done() of the proposal.
+ * `begun`: it was given to libraft. `stored`: it was in this node's own log. `applied`: it was
+ * applied here, because a majority had it. */
 struct cluster_times {
-    uint64_t begun, stored, applied;
+    struct instant begun, stored, applied;
 };
 struct cluster_times cluster_times(const struct cluster *cluster);
 

@@ -11,11 +11,13 @@
 
 #include <string.h>
 
-constexpr int ASK_S = 60;     /* time limit for the leader's answer */
-constexpr int ASK_NODE_S = 2; /* time limit for the answer to a question for one specific member */
+constexpr struct duration ASK_TIME = SECONDS(60); /* time limit for the leader's answer */
+/* time limit for the answer to a question for one specific member */
+constexpr struct duration ASK_NODE_TIME = SECONDS(2);
 /* a question waits at most this long until its receiver is known and reachable */
-constexpr int LEADER_WAIT_S = 3;
-constexpr int ASK_LOOK_MS = 20; /* time between two checks of the open questions */
+constexpr struct duration LEADER_WAIT = SECONDS(3);
+/* time between two checks of the open questions */
+constexpr struct duration ASK_LOOK_TIME = MILLISECONDS(20);
 constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
 constexpr int ASK_MAX = 4 << 20; /* maximum bytes of a question or an answer */
 
@@ -24,7 +26,7 @@ struct question {
     uint64_t ticket;
     uint64_t node;   /* id of the member to ask; 0: ask whichever node leads */
     uint64_t leader; /* the node to which the question was sent; 0: not sent yet */
-    uint64_t began, until;
+    struct instant began, until;
     struct buf frame; /* the whole message; it is sent again if the asked node does not lead */
     void (*done)(void *arg, int status, struct cur *answer);
     void *arg;
@@ -59,14 +61,14 @@ static void question_send(struct cluster *c, struct question *q)
     buf_bytes(&copy, q->frame.data, q->frame.len);
     if (net_send_frame(c, leader, &copy)) {
         q->leader = leader;
-        q->until = env_now(c->loop) + (q->node ? ASK_NODE_S : ASK_S) * ENV_S;
+        q->until = env_after(c->loop, q->node ? ASK_NODE_TIME : ASK_TIME);
     }
 }
 
 /* The error with which the question ends now; 0: go on waiting. */
 static int question_status(const struct cluster *c, const struct question *q)
 {
-    bool over = env_now(c->loop) >= q->until;
+    bool over = time_ge(env_now(c->loop), q->until);
     if (q->frame.err) {
         return E_TOOBIG;
     }
@@ -87,7 +89,7 @@ static void cluster_ask_look(struct env_timer *timer)
     struct cluster *c = CONTAINER_OF(timer, struct questions, timer)->cluster;
     for (struct question *q = c->questions->open, *next; q; q = next) {
         next = q->next;
-        if (!q->leader && env_now(c->loop) < q->until) {
+        if (!q->leader && time_lt(env_now(c->loop), q->until)) {
             question_send(c, q);
         }
         int status = question_status(c, q);
@@ -96,24 +98,24 @@ static void cluster_ask_look(struct env_timer *timer)
         }
     }
     if (c->questions->open) {
-        env_timer_start(timer, ASK_LOOK_MS * ENV_MS);
+        env_timer_start(timer, ASK_LOOK_TIME);
     }
 }
 
 void cluster_ask(struct cluster *c, uint64_t node, struct buf *body,
                  void (*done)(void *arg, int status, struct cur *answer), void *arg)
 {
-    struct question *q = MEM_NEW(
-        struct question, .next = c->questions->open, .ticket = ++c->questions->ticket, .node = node,
-        .began = env_now(c->loop), .until = env_now(c->loop) + LEADER_WAIT_S * ENV_S,
-        .frame.max = ASK_MAX, .done = done, .arg = arg);
+    struct question *q =
+        MEM_NEW(struct question, .next = c->questions->open, .ticket = ++c->questions->ticket,
+                .node = node, .began = env_now(c->loop), .until = env_after(c->loop, LEADER_WAIT),
+                .frame.max = ASK_MAX, .done = done, .arg = arg);
     message_begin(&q->frame, node ? MESSAGE_ASK_NODE : MESSAGE_ASK);
     buf_u64(&q->frame, q->ticket);
     buf_bytes(&q->frame, body->data, body->len);
     q->frame.err = q->frame.err ? q->frame.err : body->err;
     message_end(&q->frame, 0);
     c->questions->open = q;
-    env_timer_start(&c->questions->timer, 0);
+    env_timer_start(&c->questions->timer, DURATION_ZERO);
 }
 
 void cluster_answer(struct cluster *c, uint64_t to, uint64_t ticket, const struct buf *body)
@@ -147,7 +149,7 @@ void cluster_take_answer(struct cluster *c, uint64_t from, struct cur *body)
             /* that node does not lead and has done nothing: send the question again, to it or to
              * another one */
             q->leader = 0;
-            q->until = q->began + LEADER_WAIT_S * ENV_S;
+            q->until = time_add(q->began, LEADER_WAIT);
         }
         return;
     }

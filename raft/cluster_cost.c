@@ -15,19 +15,22 @@
 
 #include "protocol/base/mem.h"
 
-constexpr int NS_PER_US = 1000;
-constexpr int FRESH_S = 3;         /* an older report, or answer of the source, does not count */
-constexpr int LOG_STALL_MS = 1000; /* a write to the log that takes longer has stalled */
+/* an older report, or answer of the source, does not count */
+constexpr struct duration FRESH_TIME = SECONDS(3);
+/* a write to the log that takes longer has stalled */
+constexpr struct duration LOG_STALL_TIME = SECONDS(1);
 /* the same for the binlog files, which are synced in large pieces */
-constexpr int FILES_STALL_S = 10;
-constexpr int FILES_LOOK_S = 1; /* time between two checks of the binlog files */
+constexpr struct duration FILES_STALL_TIME = SECONDS(10);
+/* time between two checks of the binlog files */
+constexpr struct duration FILES_LOOK_TIME = SECONDS(1);
 constexpr int MARGIN_US = 5000; /* smaller differences are noise */
 /* reported times are cut to this, so that sums cannot overflow */
 constexpr int TIME_MAX_US = 1 << 30;
 
 struct costs {
-    uint64_t drain_began; /* when storage was last asked to say that it has written everything */
-    bool draining;        /* it has not said so yet */
+    /* when storage was last asked to say that it has written everything */
+    struct instant drain_began;
+    bool draining; /* it has not said so yet */
 };
 
 static uint64_t at_most(uint64_t value, uint64_t limit)
@@ -49,14 +52,14 @@ uint64_t cluster_disk_us(const struct cluster_speed *s)
 const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id)
 {
     const struct cluster_member_info *r = cluster_report_of(c, id);
-    return r && peers_up(c->peers, id) && env_now(c->loop) - r->at < FRESH_S * ENV_S ? &r->speed
-                                                                                     : nullptr;
+    return r && peers_up(c->peers, id) && time_lt(env_since(c->loop, r->at), FRESH_TIME) ? &r->speed
+                                                                                         : nullptr;
 }
 
 /* Puts a value into a sorted list that has n values so far. */
-static void insert_sorted(uint64_t *list, size_t n, uint64_t value)
+static void insert_sorted(struct duration *list, size_t n, struct duration value)
 {
-    for (; n && list[n - 1] > value; n--) {
+    for (; n && time_gt(list[n - 1], value); n--) {
         list[n] = list[n - 1];
     }
     list[n] = value;
@@ -65,20 +68,20 @@ static void insert_sorted(uint64_t *list, size_t n, uint64_t value)
 bool cluster_majority_time(const struct cluster *c, uint64_t without, struct majority_time *time)
 {
     const struct raft_configuration *members = core_members(c->core);
-    uint64_t trips[CLUSTER_MEMBERS_MAX], writes[CLUSTER_MEMBERS_MAX];
+    struct duration trips[CLUSTER_MEMBERS_MAX], writes[CLUSTER_MEMBERS_MAX];
     size_t n = 0, voters = 0;
     for (unsigned i = 0; i < members->n && n < CLUSTER_MEMBERS_MAX; i++) {
         const struct raft_server *s = &members->servers[i];
         voters += s->role == RAFT_VOTER;
         const struct cluster_speed *speed = cluster_speed_of(c, s->id);
         if (s->role == RAFT_VOTER && s->id != without && peers_up(c->peers, s->id)) {
-            uint64_t trip = peers_round_trip(c->peers, s->id);
+            struct duration trip = peers_round_trip(c->peers, s->id);
             /* nobody knows how long a stalled write will still take */
             uint64_t disk_us = !speed              ? 0
                                : speed->stalled_ms ? TIME_MAX_US
                                                    : cluster_disk_us(speed);
             insert_sorted(trips, n, trip);
-            insert_sorted(writes, n++, trip + disk_us * NS_PER_US);
+            insert_sorted(writes, n++, time_add(trip, MICROSECONDS(disk_us)));
         }
     }
     size_t needed = voters / 2;
@@ -87,11 +90,20 @@ bool cluster_majority_time(const struct cluster *c, uint64_t without, struct maj
     return n >= needed;
 }
 
-static uint64_t cluster_stalled_ns(const struct cluster *c)
+static struct duration cluster_stalled_for(const struct cluster *c)
 {
-    uint64_t log = rio_write_age(c->rio);
-    uint64_t files = c->costs->draining ? env_now(c->loop) - c->costs->drain_began : 0;
-    return log >= LOG_STALL_MS * ENV_MS ? log : files >= FILES_STALL_S * ENV_S ? files : 0;
+    struct duration log = rio_write_age(c->rio);
+    struct duration files = c->costs->draining ? env_since(c->loop, c->costs->drain_began)
+                                               : DURATION_ZERO;
+    return time_ge(log, LOG_STALL_TIME)       ? log
+           : time_ge(files, FILES_STALL_TIME) ? files
+                                              : DURATION_ZERO;
+}
+
+/* Rounds up, because 0 in a report means that nothing was measured. */
+static uint64_t reported_us(struct duration measured)
+{
+    return duration_us(time_add(measured, NANOSECONDS(999)));
 }
 
 void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
@@ -101,21 +113,25 @@ void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed)
     if (c->handler->contact) {
         c->handler->contact(c->owner, &contact);
     }
-    uint64_t now = env_now(c->loop); /* not earlier: heard_at may be the present time */
-    bool hears = contact.heard_at && now - contact.heard_at < FRESH_S * ENV_S;
+    struct instant now = env_now(c->loop); /* not earlier: heard_at may be the present time */
+    bool hears = time_is_set(contact.heard_at) &&
+                 time_lt(time_diff(now, contact.heard_at), FRESH_TIME);
     *speed = (struct cluster_speed){
-        .disk_us = (rio_write_time(c->rio) + NS_PER_US - 1) / NS_PER_US,
+        .disk_us = reported_us(rio_write_time(c->rio)),
         .saturation = (uint8_t)cluster_saturation(c),
-        .stalled_ms = cluster_stalled_ns(c) / ENV_MS,
-        .source_us = hears ? (contact.round_trip + NS_PER_US - 1) / NS_PER_US : 0,
-        .silent_ms = contact.heard_at ? (now - contact.heard_at) / ENV_MS : UINT32_MAX,
-        .heard_ms = contact.heard_since ? (contact.heard_at - contact.heard_since) / ENV_MS : 0};
+        .stalled_ms = duration_ms(cluster_stalled_for(c)),
+        .source_us = hears ? reported_us(contact.round_trip) : 0,
+        .silent_ms = time_is_set(contact.heard_at) ? duration_ms(time_diff(now, contact.heard_at))
+                                                   : UINT32_MAX,
+        .heard_ms = time_is_set(contact.heard_since)
+                        ? duration_ms(time_diff(contact.heard_at, contact.heard_since))
+                        : 0};
     /* The leader may lack a round trip to the source, because it has used up its connections. Its
      * cost is then too low, which moves nothing. */
     bool measured = (speed->source_us && speed->disk_us) || (hears && c->leading);
     if (measured && c->started && !c->closing && !c->leaving && cluster_self_votes(c) &&
-        cluster_majority_time(c, 0, &majority) && majority.stored / NS_PER_US < TIME_MAX_US) {
-        uint64_t own = cluster_disk_us(speed), others = majority.stored / NS_PER_US;
+        cluster_majority_time(c, 0, &majority) && duration_us(majority.stored) < TIME_MAX_US) {
+        uint64_t own = cluster_disk_us(speed), others = duration_us(majority.stored);
         speed->commit_us = speed->source_us + (own > others ? own : others);
     }
 }
@@ -129,9 +145,9 @@ static void costs_on_drained(void *arg)
 void cluster_cost_look(struct cluster *c)
 {
     struct costs *costs = c->costs;
-    uint64_t now = env_now(c->loop);
+    struct instant now = env_now(c->loop);
     if (!costs->draining && store_pending(c->store) &&
-        now - costs->drain_began >= FILES_LOOK_S * ENV_S) {
+        time_ge(time_diff(now, costs->drain_began), FILES_LOOK_TIME)) {
         costs->draining = true;
         costs->drain_began = now;
         store_drain(c->store, costs_on_drained, costs);

@@ -19,31 +19,32 @@
 #include "protocol/base/mem.h"
 
 /* voters ask for votes this long after each other, plus the time for an election */
-constexpr int STEP_MS = 100;
-constexpr int DISK_MAX_MS = 2000; /* a slower disk makes no timer longer */
-constexpr int BUSY_MS = 2;        /* if an election cannot begin now, try again after this time */
+constexpr struct duration STEP_TIME = MILLISECONDS(100);
+constexpr struct duration DISK_MAX = MILLISECONDS(2000); /* a slower disk makes no timer longer */
+/* if an election cannot begin now, try again after this time */
+constexpr struct duration BUSY_TIME = MILLISECONDS(2);
 constexpr int TRIES = 100; /* maximum number of tries; after that, libraft's own timeout applies */
 /* a smaller increase of one round trip says nothing about the distance */
-constexpr int JITTER_MS = 25;
+constexpr struct duration JITTER_TIME = MILLISECONDS(25);
 constexpr int DOUBLINGS = 2; /* how often the pause between two tries doubles */
 /* a node that finds the leader silent waits this long, so that the others notice it too */
-constexpr int SILENCE_SPREAD_MS = 50;
+constexpr struct duration SILENCE_SPREAD_TIME = MILLISECONDS(50);
 /* If this node did not check for the leader's silence for this long, it was itself stopped or
  * busy. Messages of the leader may then be waiting to be read, so the leader does not count as
  * silent yet. */
-constexpr int LOOKS_MS = 4 * CALM_TICK_MS;
+constexpr struct duration LOOKS_TIME = duration_mul(CALM_TICK_TIME, 4);
 
 struct election {
     struct cluster *cluster;
     struct env_timer timer; /* fires when this node is to ask for votes */
-    uint64_t gone_leader, gone_at;
+    uint64_t gone_leader;
+    struct instant gone_at;
     unsigned tries;
-    /* in ns, without the present leader: the round trip to a majority, and the time for an
-     * election */
-    uint64_t round_trip, duration;
+    /* without the present leader: the round trip to a majority, and the time for an election */
+    struct duration round_trip, duration;
     /* `looked_at`: when this node last checked whether the leader is silent. `looks_since`: since
      * when there has been no long pause between two such checks. */
-    uint64_t looked_at, looks_since;
+    struct instant looked_at, looks_since;
 };
 
 /* The rank of a candidate, in microseconds: the part of a commit's cost that does
@@ -85,19 +86,20 @@ static unsigned election_rank(const struct cluster *c, const struct cluster_spee
 
 /* Ranks follow a change of distance only after seconds. Until then, only this node knows that its
  * latest round trip was much longer, so it lets the next voter go first. */
-static uint64_t election_yield_ns(const struct cluster *c)
+static struct duration election_yield_time(const struct cluster *c)
 {
     struct cluster_contact contact = {};
     if (c->handler->contact) {
         c->handler->contact(c->owner, &contact);
     }
-    bool has_moved_away = contact.last_round_trip > 2 * contact.round_trip + JITTER_MS * ENV_MS;
-    return has_moved_away ? STEP_MS * ENV_MS * cluster_voters(c) : 0;
+    bool has_moved_away = time_gt(contact.last_round_trip,
+                                  time_add(duration_mul(contact.round_trip, 2), JITTER_TIME));
+    return has_moved_away ? duration_mul(STEP_TIME, cluster_voters(c)) : DURATION_ZERO;
 }
 
-static uint64_t disk_ns(uint64_t ns)
+static struct duration disk_allowance(struct duration duration)
 {
-    return ns < DISK_MAX_MS * ENV_MS ? ns : DISK_MAX_MS * ENV_MS;
+    return time_min(duration, DISK_MAX);
 }
 
 /* An election needs a round trip for the pre-votes, and one for the votes. The candidate and the
@@ -113,14 +115,19 @@ void cluster_election_set_timeout(struct cluster *c, const struct cluster_speed 
                                                : c->led_by,
                               &majority)) {
         e->round_trip = majority.round_trip;
-        e->duration = 2 * (majority.round_trip + disk_ns(cluster_disk_us(own) * 1000) +
-                           disk_ns(majority.stored - majority.round_trip));
+        e->duration =
+            duration_mul(time_add(time_add(majority.round_trip,
+                                           disk_allowance(MICROSECONDS(cluster_disk_us(own)))),
+                                  disk_allowance(time_sub(majority.stored, majority.round_trip))),
+                         2);
     }
     /* A leader only waits for answers to its heartbeats, which need no disk. But it must not ask a
      * second successor while the first one stores its vote. */
-    uint64_t extra = leads && !core_is_transferring(c->core) ? 2 * e->round_trip : e->duration;
+    struct duration extra = leads && !core_is_transferring(c->core) ? duration_mul(e->round_trip, 2)
+                                                                    : e->duration;
     rio_set_vote_time(c->rio, e->duration);
-    core_set_election_timeout(c->core, (unsigned)(ELECTION_MS + extra / ENV_MS));
+    core_set_election_timeout(
+        c->core, (unsigned)duration_ms(time_add(ELECTION_TIME, duration_whole_ms(extra))));
 }
 
 /* The pause before the next try. It is random, or two voters that collided once would collide in
@@ -128,15 +135,17 @@ void cluster_election_set_timeout(struct cluster *c, const struct cluster_speed 
  *
  * Example: n1 is 40 ms away from n2 and n3, and the leader n2 dies. n1 learns of it 120 ms after
  * n3, so both ask for votes at the same time, and each votes for itself. */
-static uint64_t election_pause_ns(struct cluster *c)
+static struct duration election_pause(struct cluster *c)
 {
-    uint64_t least = STEP_MS * ENV_MS * cluster_voters(c), random;
+    struct duration least = duration_mul(STEP_TIME, cluster_voters(c));
+    uint64_t random;
     if (MUTATED(ELECTION_PAUSE)) {
         return least;
     }
-    least <<= c->election->tries < DOUBLINGS ? c->election->tries : DOUBLINGS;
+    least = duration_mul(least,
+                         1u << (c->election->tries < DOUBLINGS ? c->election->tries : DOUBLINGS));
     env_random(c->loop, &random, sizeof random);
-    return c->election->duration + least + random % (least + 1);
+    return time_add(time_add(c->election->duration, least), duration_random(random, least));
 }
 
 static void cluster_election_try(struct env_timer *timer)
@@ -144,15 +153,15 @@ static void cluster_election_try(struct env_timer *timer)
     struct cluster *c = CONTAINER_OF(timer, struct election, timer)->cluster;
     struct election *e = c->election;
     if (c->closing || !c->started || core_state(c->core) == RAFT_LEADER ||
-        rio_heard(c->rio) > e->gone_at || e->tries >= TRIES) {
+        time_gt(rio_heard(c->rio), e->gone_at) || e->tries >= TRIES) {
         e->gone_leader = 0;
         return;
     }
     if (!rio_start_election(c->rio)) {
-        env_timer_start(timer, BUSY_MS * ENV_MS);
+        env_timer_start(timer, BUSY_TIME);
         return;
     }
-    env_timer_start(timer, election_pause_ns(c));
+    env_timer_start(timer, election_pause(c));
     e->tries++;
 }
 
@@ -164,7 +173,7 @@ static bool election_allowed(struct cluster *c, uint64_t leader)
 
 /* A far voter needs one and a half round trips to find the leader gone, and refuses its vote until
  * then. */
-static void election_begin(struct cluster *c, uint64_t leader, uint64_t in_ms)
+static void election_begin(struct cluster *c, uint64_t leader, struct duration due_in)
 {
     struct election *e = c->election;
     struct cluster_speed own;
@@ -174,8 +183,11 @@ static void election_begin(struct cluster *c, uint64_t leader, uint64_t in_ms)
     rio_leader_gone(c->rio);
     cluster_own_speed(c, &own);
     cluster_election_set_timeout(c, &own);
-    env_timer_start(&e->timer, in_ms * ENV_MS + e->round_trip * 3 / 2 + election_yield_ns(c) +
-                                   election_rank(c, &own) * (STEP_MS * ENV_MS + e->duration));
+    env_timer_start(
+        &e->timer,
+        time_add(time_add(time_add(due_in, duration_div(duration_mul(e->round_trip, 3), 2)),
+                          election_yield_time(c)),
+                 duration_mul(time_add(STEP_TIME, e->duration), election_rank(c, &own))));
 }
 
 void cluster_election_process_gone(struct cluster *c, uint64_t id)
@@ -183,7 +195,7 @@ void cluster_election_process_gone(struct cluster *c, uint64_t id)
     if (election_allowed(c, id)) {
         env_log(c->loop, ENV_WARN, "raft: the leader's process has ended node=%llu",
                 (unsigned long long)id);
-        election_begin(c, id, 0);
+        election_begin(c, id, DURATION_ZERO);
     }
 }
 
@@ -196,7 +208,7 @@ void cluster_election_asked(struct cluster *c, const struct raft_request_vote *r
     bool is_shorter = request->last_log_term == rio_term_at(c->rio, core_last(c->core)) &&
                       request->last_log_index < core_last(c->core);
     if (is_shorter && e->gone_leader && !e->tries) {
-        env_timer_start(&e->timer, 0);
+        env_timer_start(&e->timer, DURATION_ZERO);
     }
 }
 
@@ -204,18 +216,18 @@ void cluster_election_renew(struct cluster *c)
 {
     c->election->gone_at = env_now(c->loop);
     c->election->tries = 0;
-    env_timer_start(&c->election->timer, 0);
+    env_timer_start(&c->election->timer, DURATION_ZERO);
 }
 
 void cluster_election_look(struct cluster *c)
 {
-    uint64_t now = env_now(c->loop), before = c->election->looked_at;
+    struct instant now = env_now(c->loop), before = c->election->looked_at;
     c->election->looked_at = now;
-    if (now - before > LOOKS_MS * ENV_MS) {
+    if (time_gt(time_diff(now, before), LOOKS_TIME)) {
         c->election->looks_since = now;
     }
-    bool silent = now - rio_heard(c->rio) >= ELECTION_MS * ENV_MS &&
-                  now - c->election->looks_since >= LOOKS_MS * ENV_MS;
+    bool silent = time_ge(time_diff(now, rio_heard(c->rio)), ELECTION_TIME) &&
+                  time_ge(time_diff(now, c->election->looks_since), LOOKS_TIME);
     if (silent && c->started && !cluster_self_votes(c)) {
         /* In libraft a standby never gives up its leader, and refuses its vote as long as it has a
          * leader. But this node may have become a voter, and the candidate may know that
@@ -225,7 +237,7 @@ void cluster_election_look(struct cluster *c)
     if (silent && election_allowed(c, c->led_by)) {
         env_log(c->loop, ENV_WARN, "raft: the leader has stopped answering node=%llu",
                 (unsigned long long)c->led_by);
-        election_begin(c, c->led_by, SILENCE_SPREAD_MS);
+        election_begin(c, c->led_by, SILENCE_SPREAD_TIME);
     }
 }
 

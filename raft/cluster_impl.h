@@ -31,23 +31,26 @@ struct cluster {
     uint64_t noop_term; /* term in which we proposed our NOOP; 0: we do not lead */
     /* While this node leads: index of the last committed entry, and when this node noticed the
      * commit. */
-    uint64_t commit, commit_at;
-    uint64_t busy_at; /* while this node leads: when a proposal was last queued or in flight */
+    uint64_t commit;
+    struct instant commit_at;
+    /* while this node leads: when a proposal was last queued or in flight */
+    struct instant busy_at;
     /* When this timer fires, the followers are told the index `commit`, unless a new entry has told
      * them already. */
     struct env_timer tell;
     bool tells_later; /* the timer `tell` is running */
     bool leading;
-    bool leaving;           /* see cluster_leave */
-    bool drained;           /* see cluster_drain */
-    uint64_t drained_until; /* see cluster_drain_for */
+    bool leaving;                 /* see cluster_leave */
+    bool drained;                 /* see cluster_drain */
+    struct instant drained_until; /* see cluster_drain_for */
     bool closing;
     enum log_health reported_health;
     uint64_t led_by;
-    uint64_t leaderless_since;
+    struct wall_time leaderless_since;
     struct cluster_log_bytes log_bytes;
     struct {
-        uint64_t bytes, ns;
+        uint64_t bytes;
+        struct duration duration;
     } large_commits; /* moving sums of cluster_pack.c */
     /* The parts. Each struct is defined in the file that is named, and that file allocates it. All
      * are freed with the cluster, because libraft may call back until then. */
@@ -115,8 +118,9 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
 bool cluster_pack_pays(const struct cluster *c, size_t bytes);
 /* Is an entry of this size large, while no rate of large entries is known yet? */
 bool cluster_pack_is_first_large(const struct cluster *c, size_t bytes);
-/* The commit of one of our entries took `ns`. */
-void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns);
+/* The commit of one of our entries took `duration`. */
+void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry,
+                              struct duration duration);
 
 /* cluster_snapshot.c */
 void cluster_snapshot_open(struct cluster *c, const struct cluster_options *o);
@@ -336,11 +340,11 @@ void cluster_cost_look(struct cluster *c);
 void cluster_own_speed(const struct cluster *c, struct cluster_speed *speed);
 /* The measurements in a member's last report. NULL: the member is down, or the report is old. */
 const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t id);
-/* How long this node has to wait for a majority of the voters, in ns. `round_trip`: the network
- * alone. `stored`: until they also have a write on their disks. The member `without` does not count
- * (0: all do). False: no majority is reachable. */
+/* How long this node has to wait for a majority of the voters. `round_trip`: the network alone.
+ * `stored`: until they also have a write on their disks. The member `without` does not count (0:
+ * all do). False: no majority is reachable. */
 struct majority_time {
-    uint64_t round_trip, stored;
+    struct duration round_trip, stored;
 };
 bool cluster_majority_time(const struct cluster *c, uint64_t without, struct majority_time *time);
 bool cluster_is_clearly_faster(uint64_t us, uint64_t than_us);
@@ -350,10 +354,10 @@ void cluster_succession_open(struct cluster *c);
 void cluster_succession_close(struct cluster *c);
 /* On the leader: the voter that should lead if this node has to give up the lead; 0: none can. */
 uint64_t cluster_best_successor(const struct cluster *c);
-/* On the leader: for how long this voter has not caught up, in ns; 0: it has, or it is unknown. */
-uint64_t cluster_behind_for(const struct cluster *c, uint64_t id);
+/* On the leader: for how long this voter has not caught up; 0: it has, or it is unknown. */
+struct duration cluster_behind_for(const struct cluster *c, uint64_t id);
 /* See only_link_for in struct cluster_member_info. */
-uint64_t cluster_only_link_for(const struct cluster *c);
+struct duration cluster_only_link_for(const struct cluster *c);
 
 /* cluster_load.c: what is saturated */
 void cluster_load_open(struct cluster *c);

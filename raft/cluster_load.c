@@ -8,27 +8,28 @@
 
 #include "protocol/base/mem.h"
 
-constexpr int SAMPLE_MS = 1000;
+constexpr struct duration SAMPLE_TIME = SECONDS(1);
 /* a resource counts as saturated for this long after the last such sample */
-constexpr int LINGER_S = 3;
+constexpr struct duration LINGER_TIME = SECONDS(3);
 /* The event loop or the disk is saturated if it is busy for this share of the time. */
 constexpr int BUSY_PERCENT = 75;
 /* The processor is also saturated if the event loop waits for it for this share of the time. */
 constexpr int WAITING_PERCENT = 25;
 constexpr int QUEUE_BYTES = 256 << 10; /* at least this much is on its way on a saturated link */
-constexpr int QUEUE_MS = 25;           /* a message waits this long on a saturated link */
+/* a message waits this long on a saturated link */
+constexpr struct duration QUEUE_TIME = MILLISECONDS(25);
 
-/* The times are sums since the start of the process, in ns. */
+/* The times are sums since the start of the process. */
 struct load_sample {
-    uint64_t at;
+    struct instant at;
     struct env_usage loop;
-    uint64_t writing;
+    struct duration writing;
 };
 
 struct load {
     struct load_sample last;
     enum saturation saturation;
-    uint64_t saturated_at;
+    struct instant saturated_at;
 };
 
 /* Returns whether the leader's links are too full to reach a majority without a queue. A member
@@ -40,7 +41,7 @@ static bool links_are_saturated(const struct cluster *c)
     for (size_t i = 0; c->leading && cluster_member_at(c, i, &m); i++) {
         const struct cluster_speed *speed = cluster_speed_of(c, m.id);
         if (m.role == RAFT_VOTER && speed) {
-            bool is_full = peers_queue_time(c->peers, m.id) >= QUEUE_MS * ENV_MS &&
+            bool is_full = time_ge(peers_queue_time(c->peers, m.id), QUEUE_TIME) &&
                            flow_unstored(c, m.id) >= QUEUE_BYTES &&
                            speed->saturation != SATURATED_PROCESSOR;
             full_links += is_full;
@@ -55,13 +56,15 @@ static bool links_are_saturated(const struct cluster *c)
 static enum saturation load_judge(const struct cluster *c, const struct load_sample *from,
                                   const struct load_sample *to)
 {
-    uint64_t percent = (to->at - from->at) / 100;
-    uint64_t running = to->loop.running - from->loop.running;
-    uint64_t waiting = to->loop.waiting - from->loop.waiting;
-    if (running + waiting >= BUSY_PERCENT * percent || waiting >= WAITING_PERCENT * percent) {
+    struct duration percent = duration_div(time_diff(to->at, from->at), 100);
+    struct duration running = time_sub(to->loop.running, from->loop.running);
+    struct duration waiting = time_sub(to->loop.waiting, from->loop.waiting);
+    if (time_ge(time_add(running, waiting), duration_mul(percent, BUSY_PERCENT)) ||
+        time_ge(waiting, duration_mul(percent, WAITING_PERCENT))) {
         return SATURATED_PROCESSOR;
     }
-    if (to->writing - from->writing >= BUSY_PERCENT * percent || store_is_late(c->store)) {
+    if (time_ge(time_sub(to->writing, from->writing), duration_mul(percent, BUSY_PERCENT)) ||
+        store_is_late(c->store)) {
         return SATURATED_DISK;
     }
     return links_are_saturated(c) ? SATURATED_NETWORK : SATURATED_NOTHING;
@@ -70,8 +73,8 @@ static enum saturation load_judge(const struct cluster *c, const struct load_sam
 void cluster_load_look(struct cluster *c)
 {
     struct load *load = c->load;
-    uint64_t now = env_now(c->loop);
-    if (now - load->last.at < SAMPLE_MS * ENV_MS) {
+    struct instant now = env_now(c->loop);
+    if (time_lt(time_diff(now, load->last.at), SAMPLE_TIME)) {
         return;
     }
     struct load_sample sample = {.at = now, .writing = rio_backlog_time(c->rio)};
@@ -80,7 +83,7 @@ void cluster_load_look(struct cluster *c)
     }
     enum saturation found = load_judge(c, &load->last, &sample);
     load->last = sample;
-    if (found || now - load->saturated_at >= LINGER_S * ENV_S) {
+    if (found || time_ge(time_diff(now, load->saturated_at), LINGER_TIME)) {
         load->saturation = found;
         load->saturated_at = now;
     }

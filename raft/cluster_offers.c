@@ -5,8 +5,8 @@
  * is kept while members ask for it. And while a member is about to finish, more of the log stays
  * (raft/cluster_snapshot.c), so that it can continue from the snapshot that it installs.
  *
- * Failure modes: a manifest that nobody has asked for in MANIFEST_S is dropped. A member that asks
- * for it later takes a newer offer. */
+ * Failure modes: a manifest that nobody has asked for in MANIFEST_TIME is dropped. A member that
+ * asks for it later takes a newer offer. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mem.h"
@@ -14,19 +14,21 @@
 
 /* libraft makes about one offer a second to each member that needs one */
 constexpr int MANIFESTS = 16;
-constexpr int MANIFEST_S = 5;
+constexpr struct duration MANIFEST_TIME = SECONDS(5);
 /* after its last offer, a member has this long to catch up from the log */
-constexpr int RETURN_S = 60;
-constexpr int REPORT_S = 3; /* a member whose last report is older than this counts as hung */
+constexpr struct duration RETURN_TIME = SECONDS(60);
+/* a member whose last report is older than this counts as hung */
+constexpr struct duration REPORT_TIME = SECONDS(3);
 
 struct offers {
     struct offered_manifest {
         uint64_t index; /* 0: this struct is unused */
-        uint64_t used_at;
+        struct instant used_at;
         struct buf data;
     } manifests[MANIFESTS];
     struct member_offer {
-        uint64_t id, at;
+        uint64_t id;
+        struct instant at;
         uint64_t index; /* of the snapshot for which libraft waits; 0: it waits for none */
     } members[CLUSTER_MEMBERS_MAX];
 };
@@ -58,7 +60,7 @@ static void offers_keep_manifest(struct cluster *c, const struct raft_install_sn
         kept = &c->offers->manifests[0];
         for (size_t i = 1; i < MANIFESTS; i++) {
             struct offered_manifest *other = &c->offers->manifests[i];
-            kept = other->used_at < kept->used_at ? other : kept;
+            kept = time_lt(other->used_at, kept->used_at) ? other : kept;
         }
         buf_free(&kept->data);
         buf_init(&kept->data, SNAPSHOT_MAX);
@@ -74,7 +76,7 @@ void cluster_offers_made(struct cluster *c, const struct raft_message *m)
     if (!place) {
         place = &c->offers->members[0];
         for (size_t i = 1; i < CLUSTER_MEMBERS_MAX; i++) {
-            place = c->offers->members[i].at < place->at ? &c->offers->members[i] : place;
+            place = time_lt(c->offers->members[i].at, place->at) ? &c->offers->members[i] : place;
         }
     }
     *place = (struct member_offer){
@@ -94,7 +96,7 @@ const struct buf *cluster_offers_manifest(void *owner, uint64_t index)
     return own && own->index == index ? &own->data : nullptr;
 }
 
-/* libraft waits up to OFFER_MS for the snapshot that it has offered last, even if the member has
+/* libraft waits up to OFFER_TIME for the snapshot that it has offered last, even if the member has
  * installed an earlier one and could continue from there. Only a refusal of that last snapshot ends
  * the wait. */
 void cluster_offers_answered(struct cluster *c, struct raft_message *m)
@@ -116,17 +118,17 @@ bool cluster_offers_is_returning(const struct cluster *c, uint64_t id, uint64_t 
 {
     const struct member_offer *offer = offers_find_member(c, id);
     const struct cluster_member_info *r = cluster_report_of(c, id);
-    uint64_t now = env_now(c->loop);
-    return offer && now - offer->at < RETURN_S * ENV_S && r && now - r->at < REPORT_S * ENV_S &&
-           !r->fetch_waits_for_room && r->to_fetch - r->fetched <= missing_max &&
-           !MUTATED(OFFER_KEPT);
+    struct instant now = env_now(c->loop);
+    return offer && time_lt(time_diff(now, offer->at), RETURN_TIME) && r &&
+           time_lt(time_diff(now, r->at), REPORT_TIME) && !r->fetch_waits_for_room &&
+           r->to_fetch - r->fetched <= missing_max && !MUTATED(OFFER_KEPT);
 }
 
 void cluster_offers_tick(struct cluster *c)
 {
     for (size_t i = 0; i < MANIFESTS; i++) {
         struct offered_manifest *kept = &c->offers->manifests[i];
-        if (kept->index && env_now(c->loop) - kept->used_at > MANIFEST_S * ENV_S) {
+        if (kept->index && time_gt(env_since(c->loop, kept->used_at), MANIFEST_TIME)) {
             buf_free(&kept->data);
             kept->index = 0;
         }

@@ -17,19 +17,22 @@
 
 #include <string.h>
 
-constexpr int FAR_MS = 10;
+constexpr struct duration FAR_TIME = MILLISECONDS(10);
 /* Smaller entries show the latency, and not the rate. If a link or a disk cannot keep up with
  * them, they grow to this size, because transactions wait meanwhile. */
 constexpr int LARGE_BYTES = 64 << 10;
 constexpr int SLOW_NS_PER_BYTE = 10; /* 100 MB/s */
 constexpr int RECENT_ENTRIES = 16;   /* the rate is an average over about this many large entries */
 
-void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry, uint64_t ns)
+void cluster_pack_note_commit(struct cluster *c, struct cluster_log_bytes entry,
+                              struct duration took)
 {
     if (entry.raw >= LARGE_BYTES) {
-        ns *= entry.stored < entry.raw ? 2 : 1;
+        took = duration_mul(took, entry.stored < entry.raw ? 2 : 1);
         c->large_commits.bytes += entry.stored - c->large_commits.bytes / RECENT_ENTRIES;
-        c->large_commits.ns += ns - c->large_commits.ns / RECENT_ENTRIES;
+        c->large_commits.duration =
+            time_add(c->large_commits.duration,
+                     time_sub(took, duration_div(c->large_commits.duration, RECENT_ENTRIES)));
     }
 }
 
@@ -50,9 +53,10 @@ bool cluster_pack_pays(const struct cluster *c, size_t bytes)
     const struct raft_configuration *members = core_members(c->core);
     for (unsigned i = 0; i < members->n; i++) {
         uint64_t id = members->servers[i].id;
-        if (peers_round_trip(c->peers, id) >= FAR_MS * ENV_MS || flow_is_behind(c, id)) {
+        if (time_ge(peers_round_trip(c->peers, id), FAR_TIME) || flow_is_behind(c, id)) {
             return true;
         }
     }
-    return bytes >= LARGE_BYTES && c->large_commits.ns > c->large_commits.bytes * SLOW_NS_PER_BYTE;
+    return bytes >= LARGE_BYTES && time_gt(c->large_commits.duration,
+                                           NANOSECONDS(c->large_commits.bytes * SLOW_NS_PER_BYTE));
 }

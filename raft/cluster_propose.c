@@ -29,8 +29,9 @@ struct proposal {
     /* Set while the thread has `entry` and `plain`. NULL: the proposal has failed meanwhile. */
     struct cluster *waiting;
     bool is_packing, was_given_to_packer;
-    uint64_t seq, index;    /* set when the entry is given to libraft */
-    uint64_t begun, stored; /* when it was given to libraft, and when it was on this node's disk */
+    uint64_t seq, index; /* set when the entry is given to libraft */
+    /* when it was given to libraft, and when it was on this node's disk */
+    struct instant begun, stored;
     void (*done)(void *arg, int status);
     void *arg;
 };
@@ -253,7 +254,7 @@ void cluster_proposals_stored(struct cluster *c)
 {
     for (struct proposal *p = c->proposals->flying.first; p && p->index <= core_stored(c->core);
          p = p->next) {
-        p->stored = p->stored ? p->stored : rio_stored_at(c->rio);
+        p->stored = time_is_set(p->stored) ? p->stored : rio_stored_at(c->rio);
     }
 }
 
@@ -277,10 +278,11 @@ bool cluster_proposal_applied(struct cluster *c, const struct state_effect *effe
     proposal_take(&all->flying);
     all->n_flying--;
     /* The entry had to wait for the one before it, if that was still in flight. */
-    uint64_t since = p->begun > all->times.applied ? p->begun : all->times.applied;
-    cluster_pack_note_commit(c, size, env_now(c->loop) - since);
+    struct instant since = time_max(p->begun, all->times.applied);
+    cluster_pack_note_commit(c, size, env_since(c->loop, since));
     all->times = (struct cluster_times){.begun = p->begun,
-                                        .stored = p->stored ? p->stored : rio_stored_at(c->rio),
+                                        .stored = time_is_set(p->stored) ? p->stored
+                                                                         : rio_stored_at(c->rio),
                                         .applied = env_now(c->loop)};
     proposal_finish(p, effect->status);
     return true;

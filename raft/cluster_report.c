@@ -20,9 +20,9 @@
  * reports 80, so n3 answers after it has applied 80.
  *
  * Failure modes: a poll does not wait for a member that is not reachable, and waits at most
- * CLUSTER_POLL_S for a silent one. If a round's number is lost on its way, the next report repeats
- * it, a second later. A read fails after READ_MS if no majority answers, or if this node is far
- * behind. A malformed report is ignored. */
+ * CLUSTER_POLL_TIME for a silent one. If a round's number is lost on its way, the next report
+ * repeats it, a second later. A read fails after READ_TIME if no majority answers, or if this node
+ * is far behind. A malformed report is ignored. */
 #include "raft/cluster_impl.h"
 
 #include "protocol/base/mutation.h"
@@ -34,10 +34,10 @@
 #include <stdio.h>
 
 /* a member that reports itself as the leader counts as the leader for this long */
-constexpr int FRESH_S = 3;
-constexpr int READ_MS = 1000;
+constexpr struct duration FRESH_TIME = SECONDS(3);
+constexpr struct duration READ_TIME = SECONDS(1);
 /* least time between two reports to a member that have the state_files_sum */
-constexpr int SUM_MS = 500;
+constexpr struct duration SUM_TIME = MILLISECONDS(500);
 
 struct waiters { /* callers that wait for new reports of other members */
     struct cluster *cluster;
@@ -47,7 +47,8 @@ struct waiters { /* callers that wait for new reports of other members */
 
 struct reports {
     struct cluster_member_info last[CLUSTER_MEMBERS_MAX]; /* the last report of each member */
-    uint64_t summed_at[CLUSTER_MEMBERS_MAX]; /* when that member last got our state_files_sum */
+    /* when that member last got our state_files_sum */
+    struct instant summed_at[CLUSTER_MEMBERS_MAX];
     struct waiters polls, reads;
     /* number of our newest request for new reports from all members (a round); 0: none yet */
     uint64_t round;
@@ -132,8 +133,9 @@ static void cluster_own_report(const struct cluster *c, struct cluster_member_in
 static uint64_t cluster_files_sum_for(struct cluster *c, const struct cluster_member_info *theirs)
 {
     if (theirs) {
-        uint64_t now = env_now(c->loop), *at = &c->reports->summed_at[theirs - c->reports->last];
-        if (*at && now - *at < SUM_MS * ENV_MS) {
+        struct instant now = env_now(c->loop),
+                       *at = &c->reports->summed_at[theirs - c->reports->last];
+        if (time_is_set(*at) && time_lt(time_diff(now, *at), SUM_TIME)) {
             return 0;
         }
         *at = now;
@@ -176,7 +178,7 @@ static bool poll_all_answered(const struct cluster *c)
 void cluster_poll_wake(struct cluster *c)
 {
     if (c->reports->polls.first && poll_all_answered(c)) {
-        env_timer_start(&c->reports->polls.timer, 0);
+        env_timer_start(&c->reports->polls.timer, DURATION_ZERO);
     }
 }
 
@@ -253,7 +255,7 @@ uint64_t cluster_reported_leader(const struct cluster *c)
     const struct cluster_member_info *best = nullptr;
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX && !cluster_self_votes(c); i++) {
         const struct cluster_member_info *r = &c->reports->last[i];
-        if (r->id && r->leader_id == r->id && env_now(c->loop) - r->at < FRESH_S * ENV_S &&
+        if (r->id && r->leader_id == r->id && time_lt(env_since(c->loop, r->at), FRESH_TIME) &&
             peers_up(c->peers, r->id) && (!best || r->term > best->term)) {
             best = r;
         }
@@ -306,9 +308,9 @@ enum drain_state cluster_drain_of(const struct cluster *c, uint64_t id)
         const struct cluster_member_info *r = cluster_report_of(c, id);
         return r ? (enum drain_state)r->drain : DRAIN_NONE;
     }
-    return c->drained                            ? DRAIN_MACHINE
-           : env_now(c->loop) < c->drained_until ? DRAIN_RESTART
-                                                 : DRAIN_NONE;
+    return c->drained                                    ? DRAIN_MACHINE
+           : time_lt(env_now(c->loop), c->drained_until) ? DRAIN_RESTART
+                                                         : DRAIN_NONE;
 }
 
 void cluster_drain(struct cluster *c, bool drained)
@@ -317,9 +319,9 @@ void cluster_drain(struct cluster *c, bool drained)
     net_report(c, 0);
 }
 
-void cluster_drain_for(struct cluster *c, uint64_t ns)
+void cluster_drain_for(struct cluster *c, struct duration duration)
 {
-    c->drained_until = env_now(c->loop) + ns;
+    c->drained_until = env_after(c->loop, duration);
     net_report(c, 0);
 }
 
@@ -344,9 +346,9 @@ static void cluster_fill_info(const struct cluster *c, const struct formation_me
     info->leader = m->id == cluster_leader(c);
     info->up = cluster_is_up(c, m->id);
     info->reported = self || r;
-    info->age = info->reported ? env_now(c->loop) - info->at : 0;
+    info->age = info->reported ? env_since(c->loop, info->at) : DURATION_ZERO;
     info->behind_for = cluster_behind_for(c, m->id);
-    info->only_link_for = self ? cluster_only_link_for(c) : 0;
+    info->only_link_for = self ? cluster_only_link_for(c) : DURATION_ZERO;
     info->polled = c->reports->round && info->answered == c->reports->round;
     snprintf(info->address, sizeof info->address, "%s", m->address);
     if (!self) {
@@ -400,7 +402,7 @@ size_t cluster_infos(const struct cluster *c, struct cluster_member_info *infos,
 struct waiter { /* a caller that waits for new reports of the other members */
     struct waiter *next;
     struct cluster *cluster;
-    uint64_t until;
+    struct instant until;
     void (*polled)(void *arg);           /* callback of cluster_poll */
     void (*done)(void *arg, int status); /* callback of cluster_read */
     void *arg;
@@ -413,11 +415,11 @@ struct waiter { /* a caller that waits for new reports of the other members */
     bool over; /* the caller was answered before storage had written the files */
 };
 
-static struct waiter *waiter_new(struct cluster *c, uint64_t ns, void *arg)
+static struct waiter *waiter_new(struct cluster *c, struct duration duration, void *arg)
 {
-    uint64_t time = env_wall(c->loop);
-    c->reports->round = time > c->reports->round ? time : c->reports->round + 1;
-    return MEM_NEW(struct waiter, .cluster = c, .until = env_now(c->loop) + ns, .arg = arg,
+    uint64_t now_us = wall_time_us(env_wall(c->loop));
+    c->reports->round = now_us > c->reports->round ? now_us : c->reports->round + 1;
+    return MEM_NEW(struct waiter, .cluster = c, .until = env_after(c->loop, duration), .arg = arg,
                    .round = c->reports->round);
 }
 
@@ -442,28 +444,29 @@ static void cluster_poll_look(struct env_timer *timer)
 {
     struct cluster *c = CONTAINER_OF(timer, struct waiters, timer)->cluster;
     bool all = poll_all_answered(c);
-    uint64_t now = env_now(c->loop), next = UINT64_MAX;
+    struct instant now = env_now(c->loop), next = INSTANT_MAX;
     for (struct waiter *p = c->reports->polls.first, *after; p; p = after) {
         after = p->next;
-        if (all || now >= p->until) {
+        if (all || time_ge(now, p->until)) {
             waiter_finish(&c->reports->polls, p, 0);
         } else {
-            next = p->until < next ? p->until : next;
+            next = time_min(p->until, next);
         }
     }
-    if (c->reports->polls.first && next != UINT64_MAX) {
-        env_timer_start(timer, next - now);
+    if (c->reports->polls.first && !time_eq(next, INSTANT_MAX)) {
+        env_timer_start(timer, time_diff(next, now));
     }
 }
 
 uint64_t cluster_poll(struct cluster *c, void (*done)(void *arg), void *arg)
 {
-    struct waiter *p = waiter_new(c, CLUSTER_POLL_S * ENV_S, arg);
+    struct waiter *p = waiter_new(c, CLUSTER_POLL_TIME, arg);
     p->polled = done;
     p->next = c->reports->polls.first;
     c->reports->polls.first = p;
     net_report(c, 0);
-    env_timer_start(&c->reports->polls.timer, poll_all_answered(c) ? 0 : CLUSTER_POLL_S * ENV_S);
+    env_timer_start(&c->reports->polls.timer,
+                    poll_all_answered(c) ? DURATION_ZERO : CLUSTER_POLL_TIME);
     return p->round;
 }
 
@@ -504,20 +507,20 @@ void cluster_read_look(struct cluster *c)
     if (c->closing) { /* storage takes no more work; cluster_report_close cancels the reads */
         return;
     }
-    uint64_t now = env_now(c->loop);
+    struct instant now = env_now(c->loop);
     for (struct waiter *r = c->reports->reads.first, *next; r; r = next) {
         next = r->next;
         r->index = r->index ? r->index : read_highest_of_majority(c, r->round);
         if (r->index && !r->draining && core_applied(c->core) >= r->index) {
             r->draining = true;
             store_drain(c->store, read_on_files_written, r);
-        } else if (now >= r->until) {
+        } else if (time_ge(now, r->until)) {
             waiter_finish(&c->reports->reads, r, r->index ? E_BUSY : E_TIMEOUT);
         }
     }
     if (c->reports->reads.first) {
-        uint64_t until = c->reports->reads.first->until;
-        env_timer_start(&c->reports->reads.timer, until > now ? until - now : 0);
+        struct instant until = c->reports->reads.first->until;
+        env_timer_start(&c->reports->reads.timer, time_diff_or_zero(until, now));
     }
 }
 
@@ -528,7 +531,7 @@ static void read_on_timer(struct env_timer *timer)
 
 void cluster_read(struct cluster *c, void (*done)(void *arg, int status), void *arg)
 {
-    struct waiter **last = &c->reports->reads.first, *r = waiter_new(c, READ_MS * ENV_MS, arg);
+    struct waiter **last = &c->reports->reads.first, *r = waiter_new(c, READ_TIME, arg);
     r->done = done;
     while (*last) {
         /* append: the oldest cluster_read must stay first, because it times out first */
@@ -537,7 +540,7 @@ void cluster_read(struct cluster *c, void (*done)(void *arg, int status), void *
     *last = r;
     net_report(c, 0);
     /* look at once: a cluster with a single voter needs no reports */
-    env_timer_start(&c->reports->reads.timer, 0);
+    env_timer_start(&c->reports->reads.timer, DURATION_ZERO);
 }
 
 /* ---- open and close ---- */

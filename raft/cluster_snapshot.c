@@ -56,7 +56,7 @@ struct snapshots {
     /* the manifest in the last snapshot names bytes that were cut or purged later */
     bool manifest_old;
     bool configuration_old; /* the last snapshot lacks an entry that `configures` */
-    uint64_t renewed_at;
+    struct instant renewed_at;
     unsigned in_memory; /* snapshots since the last one that was stored */
     /* a ring buffer with the applied index and bytes_total at each of the last snapshots */
     struct {
@@ -68,7 +68,8 @@ struct snapshots {
     bool quiet;              /* the snapshot for that NOOP has not been taken yet */
     /* when the leader last looked whether the cluster is quiet, and the log at that time */
     struct {
-        uint64_t at, index, bytes;
+        struct instant at;
+        uint64_t index, bytes;
     } looked;
 };
 
@@ -100,8 +101,9 @@ static bool cluster_in_large_transaction(const struct cluster *c)
 static bool cluster_has_become_quiet(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
-    uint64_t now = env_now(c->loop), little = s->every / QUIET_DIVISOR;
-    if (now - s->looked.at < little * ENV_S / QUIET_RATE) {
+    struct instant now = env_now(c->loop);
+    uint64_t little = s->every / QUIET_DIVISOR;
+    if (time_lt(time_diff(now, s->looked.at), duration_div(SECONDS(little), QUIET_RATE))) {
         return false;
     }
     bool quiet = s->bytes_total - s->looked.bytes < little &&
@@ -132,9 +134,9 @@ static bool cluster_has_damaged_log_file(const struct cluster *c)
 void cluster_snapshot_renew(struct cluster *c)
 {
     struct snapshots *s = c->snapshots;
-    uint64_t now = env_now(c->loop);
+    struct instant now = env_now(c->loop);
     if (c->state->boundary != c->state->file.size || core_takes_snapshot(c->core) ||
-        cluster_change_is_open(c) || now < s->renewed_at + RENEW_MS * ENV_MS) {
+        cluster_change_is_open(c) || time_lt(now, time_add(s->renewed_at, SECONDS(1)))) {
         return;
     }
     /* Clients wait during a source change, and a snapshot would add its writes to that pause. */

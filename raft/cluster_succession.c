@@ -30,51 +30,59 @@
 #include <inttypes.h>
 #include <string.h>
 
-constexpr int LOOK_MS = 100;
-constexpr int HUNG_MS = 500; /* the leader's write is this much later than those of a majority */
+constexpr struct duration LOOK_TIME = MILLISECONDS(100);
+/* the leader's write is this much later than those of a majority */
+constexpr struct duration HUNG_TIME = MILLISECONDS(500);
 /* after this silence of the source, ask the others for new reports */
-constexpr int SOURCE_SUSPECT_MS = 900;
-constexpr int SOURCE_LOST_MS = 1000;
+constexpr struct duration SOURCE_SUSPECT_TIME = MILLISECONDS(900);
+constexpr struct duration SOURCE_LOST_TIME = SECONDS(1);
 /* a voter whose watchdog has handed over leaves this long for a failover */
-constexpr int ASIDE_MS = 15000;
-constexpr int SOURCE_ASK_MS = 3000; /* after this silence, the reports of each second are enough */
+constexpr struct duration ASIDE_TIME = MILLISECONDS(15000);
+/* after this silence, the reports of each second are enough */
+constexpr struct duration SOURCE_ASK_TIME = MILLISECONDS(3000);
 /* Another voter has to be faster for this many ms, divided by its advantage in ms: 3 s for an
  * advantage of 33 ms. */
 constexpr int PROOF = 100 * 1000;
-constexpr int PROOF_MIN_MS = 1500;
-constexpr int HOLD_FIRST_S = 5;
-constexpr int HOLD_DOUBLINGS = 6;  /* up to 320 s */
-constexpr int HOLD_FORGET_S = 900; /* the doublings are forgotten after this long without a move */
+constexpr struct duration PROOF_MIN = MILLISECONDS(1500);
+constexpr struct duration HOLD_FIRST_TIME = SECONDS(5);
+constexpr int HOLD_DOUBLINGS = 6; /* up to 320 s */
+/* the doublings are forgotten after this long without a move */
+constexpr struct duration HOLD_FORGET_TIME = SECONDS(900);
 /* a voter has caught up if it has what the log had one or two such times ago */
-constexpr int CAUGHT_UP_MS = 500;
+constexpr struct duration CAUGHT_UP_TIME = MILLISECONDS(500);
 /* The next leader reads an unfinished transaction again from its start. So do not move the lead
  * for speed in the middle of one that has this many bytes already. */
 constexpr int LARGE_TRANSACTION = 16 << 20;
 /* For the same reason the leader waits a second longer for its disk for each 16 MiB of that
  * transaction. Otherwise a disk that is merely busy with it might make it start over for ever.
  */
-constexpr int HUNG_EXTRA_MAX_S = 30;
-constexpr int HUNG_EXTRA_FOR_POOL_S = 10;
+constexpr struct duration HUNG_EXTRA_MAX = SECONDS(30);
+constexpr struct duration HUNG_EXTRA_FOR_POOL_TIME = SECONDS(10);
 
 struct succession {
     struct cluster *cluster;
     struct env_timer timer;
     /* Since when some voter is clearly faster than this node, and by how much it was then. An
      * advantage of 0: none is. */
-    uint64_t faster_since, advantage_us;
+    struct instant faster_since;
+    uint64_t advantage_us;
     unsigned moves; /* how often this node has given the lead away lately, without an emergency */
-    uint64_t moved_at;
-    uint64_t stopped_at; /* when the cluster last followed no source */
+    struct instant moved_at;
+    struct instant stopped_at; /* when the cluster last followed no source */
     /* ---- the rest is valid while this node leads in `term` ---- */
     uint64_t term;
-    uint64_t hold_from;       /* 0: this node was elected, and may give the lead away at once */
+    struct instant hold_from; /* 0: this node was elected, and may give the lead away at once */
     bool drain_holds;         /* the hold also applies although this node is drained */
-    uint64_t only_link_since; /* the other voters reach this node, but not each other; 0: they do */
+    /* the other voters reach this node, but not each other; 0: they do */
+    struct instant only_link_since;
     /* the end of the log at `marked_at`, and at the mark before that */
-    uint64_t marked_at, last_mark, caught_up_index;
-    uint64_t overtaken_since, overtaken_at_index; /* a majority has more than this node's disk */
+    struct instant marked_at;
+    uint64_t last_mark, caught_up_index;
+    struct instant overtaken_since; /* a majority has more than this node's disk */
+    uint64_t overtaken_at_index;
     struct {
-        uint64_t id, since;
+        uint64_t id;
+        struct instant since;
     } behind[CLUSTER_MEMBERS_MAX]; /* the voters that have not caught up */
     bool source_was_lost;          /* at the last look */
     bool polling;
@@ -200,13 +208,14 @@ static bool has_overtaken(const struct cluster *c, const struct successor *s,
 
 /* A write may wait behind a snapshot, which needs several. If all disks are slow, that alone would
  * make each leader in turn give up. */
-static uint64_t hung_limit(const struct cluster *c, const struct successor *to)
+static struct duration hung_limit(const struct cluster *c, const struct successor *to)
 {
     constexpr int WRITES_OF_A_SNAPSHOT = 8;
-    uint64_t extra = unfinished_bytes(c) / LARGE_TRANSACTION * ENV_S +
-                     WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed) * 1000 +
-                     (source_has_thread_pool(c) ? HUNG_EXTRA_FOR_POOL_S * ENV_S : 0);
-    return HUNG_MS * ENV_MS + (extra < HUNG_EXTRA_MAX_S * ENV_S ? extra : HUNG_EXTRA_MAX_S * ENV_S);
+    struct duration extra =
+        time_add(time_add(SECONDS(unfinished_bytes(c) / LARGE_TRANSACTION),
+                          MICROSECONDS(WRITES_OF_A_SNAPSHOT * cluster_disk_us(to->speed))),
+                 source_has_thread_pool(c) ? HUNG_EXTRA_FOR_POOL_TIME : DURATION_ZERO);
+    return time_add(HUNG_TIME, time_min(extra, HUNG_EXTRA_MAX));
 }
 
 /* The time counts from the moment at which the others had the entry. A stall of storage that all
@@ -215,26 +224,27 @@ static bool leave_if_disk_hangs(struct cluster *c)
 {
     struct succession *n = c->succession;
     struct successor s;
-    uint64_t now = env_now(c->loop);
+    struct instant now = env_now(c->loop);
     size_t ahead = 0;
     for (unsigned at = 0; successor_next(c, &at, &s);) {
         ahead += has_overtaken(c, &s, nullptr);
     }
     if (ahead <= cluster_voters(c) / 2) {
-        n->overtaken_since = 0;
-    } else if (!n->overtaken_since || n->overtaken_at_index != core_stored(c->core)) {
+        n->overtaken_since = INSTANT_NONE;
+    } else if (!time_is_set(n->overtaken_since) || n->overtaken_at_index != core_stored(c->core)) {
         n->overtaken_since = now;
         n->overtaken_at_index = core_stored(c->core);
     }
     struct successor best = successor_best(c, has_overtaken, nullptr);
-    if (!n->overtaken_since || now - n->overtaken_since < hung_limit(c, &best)) {
+    if (!time_is_set(n->overtaken_since) ||
+        time_lt(time_diff(now, n->overtaken_since), hung_limit(c, &best))) {
         return false;
     }
     uint64_t to = best.id;
     env_log(c->loop, ENV_WARN,
             "raft: transferring leadership to node %" PRIu64
             ": a write to this node's disk has not returned for %" PRIu64 " ms",
-            to, (uint64_t)(rio_write_age(c->rio) / ENV_MS));
+            to, duration_ms(rio_write_age(c->rio)));
     return !cluster_begin_transfer(c, to);
 }
 
@@ -243,15 +253,17 @@ static bool leave_if_disk_hangs(struct cluster *c)
 static bool hears_source_alone(const struct cluster *c, const struct successor *s,
                                const struct cluster_speed *own)
 {
-    if (!s->fit || s->speed->heard_ms < SOURCE_LOST_MS || own->silent_ms < s->speed->silent_ms) {
+    if (!s->fit || s->speed->heard_ms < duration_ms(SOURCE_LOST_TIME) ||
+        own->silent_ms < s->speed->silent_ms) {
         return false;
     }
     const struct cluster_member_info *report = cluster_report_of(c, s->id);
-    if (report->watch.aside_ms && report->watch.aside_ms < ASIDE_MS) {
+    if (report->watch.aside_ms && report->watch.aside_ms < duration_ms(ASIDE_TIME)) {
         return false;
     }
-    uint64_t report_age_ms = (env_now(c->loop) - report->at) / ENV_MS;
-    return own->silent_ms - s->speed->silent_ms >= report_age_ms + SOURCE_LOST_MS;
+    struct duration report_age = duration_whole_ms(env_since(c->loop, report->at));
+    return time_ge(MILLISECONDS(own->silent_ms - s->speed->silent_ms),
+                   time_add(report_age, SOURCE_LOST_TIME));
 }
 
 /* After `holdfast source stop` this node has no contact with the source, while the last reports of
@@ -259,11 +271,12 @@ static bool hears_source_alone(const struct cluster *c, const struct successor *
 static bool leave_if_source_is_lost(struct cluster *c, const struct cluster_speed *own)
 {
     struct succession *n = c->succession;
-    if (env_now(c->loop) - n->stopped_at < SOURCE_LOST_MS * ENV_MS) {
+    if (time_lt(env_since(c->loop, n->stopped_at), SOURCE_LOST_TIME)) {
         n->source_was_lost = false;
         return false;
     }
-    if (own->silent_ms >= SOURCE_SUSPECT_MS && own->silent_ms < SOURCE_ASK_MS) {
+    if (own->silent_ms >= duration_ms(SOURCE_SUSPECT_TIME) &&
+        own->silent_ms < duration_ms(SOURCE_ASK_TIME)) {
         succession_ask_for_reports(c);
     }
     uint64_t to = successor_best(c, hears_source_alone, own).id;
@@ -319,8 +332,9 @@ const struct cluster_member_info *cluster_faster_leader(const struct cluster *c,
 static bool hold_lasts(const struct cluster *c)
 {
     const struct succession *n = c->succession;
-    uint64_t hold = (uint64_t)HOLD_FIRST_S * ENV_S << n->moves;
-    return n->hold_from && env_now(c->loop) - n->hold_from < hold && !MUTATED(HOLD);
+    struct duration hold = duration_mul(HOLD_FIRST_TIME, 1ull << n->moves);
+    return time_is_set(n->hold_from) && time_lt(env_since(c->loop, n->hold_from), hold) &&
+           !MUTATED(HOLD);
 }
 
 static bool move_would_disturb(const struct cluster *c)
@@ -331,7 +345,8 @@ static bool move_would_disturb(const struct cluster *c)
 static void succession_note_move(struct cluster *c)
 {
     struct succession *n = c->succession;
-    n->moves += n->hold_from && n->moves < HOLD_DOUBLINGS; /* an elected leader is not flapping */
+    n->moves += time_is_set(n->hold_from) &&
+                n->moves < HOLD_DOUBLINGS; /* an elected leader is not flapping */
     n->moved_at = n->hold_from =
         env_now(c->loop); /* if the transfer fails, the next one waits too */
 }
@@ -340,15 +355,16 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
                             const struct cluster_speed *own)
 {
     struct succession *n = c->succession;
-    uint64_t now = env_now(c->loop), lasts_ms = (now - n->faster_since) / ENV_MS;
+    struct instant now = env_now(c->loop);
+    uint64_t lasts_ms = duration_ms(time_diff(now, n->faster_since));
     uint64_t advantage_ms = (own->commit_us - to->speed->commit_us) / 1000;
-    if (!to->fit || lasts_ms < PROOF_MIN_MS || lasts_ms * advantage_ms < PROOF || hold_lasts(c) ||
-        move_would_disturb(c) || !moves_for_speed(c)) {
+    if (!to->fit || lasts_ms < duration_ms(PROOF_MIN) || lasts_ms * advantage_ms < PROOF ||
+        hold_lasts(c) || move_would_disturb(c) || !moves_for_speed(c)) {
         return;
     }
     /* If all disks get slow at once, this node knows it of its own first. So only a report counts
      * that is much newer than the difference. */
-    if (cluster_report_of(c, to->id)->at < n->faster_since + PROOF_MIN_MS * ENV_MS) {
+    if (time_lt(cluster_report_of(c, to->id)->at, time_add(n->faster_since, PROOF_MIN))) {
         succession_ask_for_reports(c);
         return;
     }
@@ -367,7 +383,8 @@ static void leave_if_slower(struct cluster *c, const struct successor *to,
 static bool can_relieve(const struct cluster *, const struct successor *s,
                         const struct cluster_speed *own)
 {
-    return s->fit && !s->drained && (s->speed->commit_us || own->silent_ms >= SOURCE_ASK_MS);
+    return s->fit && !s->drained &&
+           (s->speed->commit_us || own->silent_ms >= duration_ms(SOURCE_ASK_TIME));
 }
 
 /* A node that was drained already when it was handed the lead keeps it for the hold.
@@ -394,20 +411,20 @@ static bool leave_if_drained(struct cluster *c, const struct cluster_speed *own)
 
 /* ---- the timer ---- */
 
-static uint64_t succession_behind_since(const struct succession *n, uint64_t id)
+static struct instant succession_behind_since(const struct succession *n, uint64_t id)
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
         if (n->behind[i].id == id) {
             return n->behind[i].since;
         }
     }
-    return 0;
+    return INSTANT_NONE;
 }
 
-uint64_t cluster_behind_for(const struct cluster *c, uint64_t id)
+struct duration cluster_behind_for(const struct cluster *c, uint64_t id)
 {
-    uint64_t since = c->leading ? succession_behind_since(c->succession, id) : 0;
-    return since ? env_now(c->loop) - since : 0;
+    struct instant since = c->leading ? succession_behind_since(c->succession, id) : INSTANT_NONE;
+    return time_is_set(since) ? env_since(c->loop, since) : DURATION_ZERO;
 }
 
 static void succession_note_behind(struct cluster *c)
@@ -419,17 +436,17 @@ static void succession_note_behind(struct cluster *c)
     for (unsigned at = 0; count < CLUSTER_MEMBERS_MAX && successor_next(c, &at, &s);) {
         /* An entry that is not committed yet does not count: all voters may lack it. */
         if (s.matched < n->caught_up_index && s.matched < core_commit(c->core)) {
-            uint64_t since = succession_behind_since(&before, s.id);
+            struct instant since = succession_behind_since(&before, s.id);
             n->behind[count].id = s.id;
-            n->behind[count++].since = since ? since : env_now(c->loop);
+            n->behind[count++].since = time_is_set(since) ? since : env_now(c->loop);
         }
     }
 }
 
-uint64_t cluster_only_link_for(const struct cluster *c)
+struct duration cluster_only_link_for(const struct cluster *c)
 {
-    uint64_t since = c->leading ? c->succession->only_link_since : 0;
-    return since ? env_now(c->loop) - since : 0;
+    struct instant since = c->leading ? c->succession->only_link_since : INSTANT_NONE;
+    return time_is_set(since) ? env_since(c->loop, since) : DURATION_ZERO;
 }
 
 static void succession_note_links(struct cluster *c)
@@ -441,25 +458,26 @@ static void succession_note_links(struct cluster *c)
         const struct cluster_member_info *report = cluster_report_of(c, s.id);
         is_only_link = is_only_link && !(report && report->does_without_us);
     }
-    if (!is_only_link || !n->only_link_since) {
-        n->only_link_since = is_only_link ? env_now(c->loop) : 0;
+    if (!is_only_link || !time_is_set(n->only_link_since)) {
+        n->only_link_since = is_only_link ? env_now(c->loop) : INSTANT_NONE;
     }
 }
 
 static void succession_note_term(struct cluster *c)
 {
     struct succession *n = c->succession;
-    uint64_t now = env_now(c->loop), term = core_term(c->core);
+    struct instant now = env_now(c->loop);
+    uint64_t term = core_term(c->core);
     if (n->term != term) {
         n->term = term;
-        n->hold_from = rio_handed_term(c->rio) == term ? now : 0;
+        n->hold_from = rio_handed_term(c->rio) == term ? now : INSTANT_NONE;
         n->last_mark = n->caught_up_index = core_commit(c->core);
         n->drain_holds = cluster_drain_of(c, c->id);
-        n->overtaken_since = n->only_link_since = 0;
+        n->overtaken_since = n->only_link_since = INSTANT_NONE;
         n->source_was_lost = false;
         memset(n->behind, 0, sizeof n->behind);
     }
-    if (now - n->marked_at >= CAUGHT_UP_MS * ENV_MS) {
+    if (time_ge(time_diff(now, n->marked_at), CAUGHT_UP_TIME)) {
         n->marked_at = now;
         n->caught_up_index = n->last_mark;
         n->last_mark = core_last(c->core);
@@ -482,8 +500,8 @@ static void succession_look(struct env_timer *timer)
     struct succession *n = CONTAINER_OF(timer, struct succession, timer);
     struct cluster *c = n->cluster;
     struct cluster_speed own;
-    uint64_t now = env_now(c->loop);
-    env_timer_start(timer, LOOK_MS * ENV_MS);
+    struct instant now = env_now(c->loop);
+    env_timer_start(timer, LOOK_TIME);
     if (!c->started || c->closing) {
         return;
     }
@@ -502,7 +520,7 @@ static void succession_look(struct env_timer *timer)
     /* A follower compares too, so that it need not wait if it is elected by bad luck. */
     struct successor faster = successor_best(c, is_faster, &own);
     succession_note_advantage(c, faster.id ? own.commit_us - faster.speed->commit_us : 0);
-    n->moves = now - n->moved_at < HOLD_FORGET_S * ENV_S ? n->moves : 0;
+    n->moves = time_lt(time_diff(now, n->moved_at), HOLD_FORGET_TIME) ? n->moves : 0;
     if (core_leads(c->core) && !core_is_transferring(c->core) && !leave_if_disk_hangs(c) &&
         !leave_if_source_is_lost(c, &own) && !leave_if_drained(c, &own) && faster.id) {
         leave_if_slower(c, &faster, &own);
@@ -513,7 +531,7 @@ void cluster_succession_open(struct cluster *c)
 {
     c->succession = MEM_NEW(struct succession, .cluster = c);
     env_timer_open(c->loop, &c->succession->timer, succession_look);
-    env_timer_start(&c->succession->timer, LOOK_MS * ENV_MS);
+    env_timer_start(&c->succession->timer, LOOK_TIME);
 }
 
 void cluster_succession_close(struct cluster *c)

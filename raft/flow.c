@@ -12,15 +12,15 @@
  * n1 sends 21 to 24.
  *
  * A commit needs only a majority. While commits overlap, the other members get the entries in
- * batches, HOLD_MS apart, and so need fewer writes and wake-ups. A batch usually leaves together
+ * batches, HOLD_TIME apart, and so need fewer writes and wake-ups. A batch usually leaves together
  * with a new entry. If its member then answers first, the two change places. The commits of a
  * single client never overlap, and keep the advantage of whichever member is faster each time.
  *
  * Example: n1 leads, and n2 answers before n3. Then n2's disk stalls. n3 gets the waiting entry
  * with its next batch and answers first, so the later entries go to n3 at once.
  *
- * A follower does not repeat an answer within REPEAT_MS. Otherwise it would also answer the message
- * that tells it of a commit, and wake the leader for nothing.
+ * A follower does not repeat an answer within REPEAT_TIME. Otherwise it would also answer the
+ * message that tells it of a commit, and wake the leader for nothing.
  *
  * Failure modes: the connection is replaced, or the member refuses an append. Then the run is
  * forgotten, and the next one begins wherever libraft says. */
@@ -36,9 +36,10 @@
 constexpr int UNSTORED_MAX = 16 << 20;
 /* Entries stop at this many queued bytes, so that there is always room for other messages. */
 constexpr int QUEUED_MAX = PEERS_PENDING_MAX / 2;
-constexpr int REPEAT_MS = HEARTBEAT_MS / 4; /* so each of libraft's heartbeats is answered */
+/* so each of libraft's heartbeats is answered */
+constexpr struct duration REPEAT_TIME = duration_div(HEARTBEAT_TIME, 4);
 /* the least time between two batches for a member that no commit waits for */
-constexpr int HOLD_MS = 2;
+constexpr struct duration HOLD_TIME = MILLISECONDS(2);
 constexpr int HOLD_BYTES = 64 << 10; /* a batch of this size is sent at once */
 constexpr int MARKS = CORE_WINDOW + 1;
 constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
@@ -50,23 +51,24 @@ struct run {
     /* Log indexes, in ascending order: the entry before the run's first one, and the last one that
      * the member has stored, that was sent, and that libraft has offered. */
     uint64_t base, stored, sent, offered;
-    bool accepted;         /* the member has said that its log reaches `base` */
-    uint64_t refused_at;   /* when a refusal last ended a run */
-    uint64_t bytes[MARKS]; /* at index % MARKS: the bytes of the run up to this entry */
-    bool is_outrun;        /* a majority had answered before the member's last answer came */
-    uint64_t sent_at;      /* when an append last left for the member */
-    size_t held;           /* the bytes of the appends that are held back */
-    struct env_timer hold; /* sends the held appends, unless a later one does */
+    bool accepted;             /* the member has said that its log reaches `base` */
+    struct instant refused_at; /* when a refusal last ended a run */
+    uint64_t bytes[MARKS];     /* at index % MARKS: the bytes of the run up to this entry */
+    bool is_outrun;            /* a majority had answered before the member's last answer came */
+    struct instant sent_at;    /* when an append last left for the member */
+    size_t held;               /* the bytes of the appends that are held back */
+    struct env_timer hold;     /* sends the held appends, unless a later one does */
 };
 
 struct flow {
     /* Entries may be held back until this time, which is shortly after two commits last overlapped.
      */
-    uint64_t busy_until;
+    struct instant busy_until;
     struct run *runs[CLUSTER_MEMBERS_MAX];
     struct {
-        uint64_t to, term, index, at; /* to is 0: there is none */
-    } answer;                         /* the last one with which this node has accepted an append */
+        uint64_t to, term, index;
+        struct instant at; /* to is 0: there is none */
+    } answer;              /* the last one with which this node has accepted an append */
 };
 
 static struct run *flow_find(const struct cluster *c, uint64_t id)
@@ -132,15 +134,16 @@ static void run_send_frame(struct run *r, const struct raft_message *m, unsigned
     struct cluster *c = r->cluster;
     LOCAL_BUF(b, FRAME_MAX);
     struct span rest = message_append_put(&b, m, n_entries);
-    uint64_t now = env_now(c->loop), due = r->sent_at + HOLD_MS * ENV_MS;
+    struct instant now = env_now(c->loop), due = time_add(r->sent_at, HOLD_TIME);
     size_t held = r->held + b.len + rest.len;
     if (core_last(c->core) > core_commit(c->core) + 1) {
-        c->flow->busy_until = now + HEARTBEAT_MS * ENV_MS;
+        c->flow->busy_until = time_add(now, HEARTBEAT_TIME);
     }
-    if (r->is_outrun && now < c->flow->busy_until && n_entries && now < due && held < HOLD_BYTES) {
+    if (r->is_outrun && time_lt(now, c->flow->busy_until) && n_entries && time_lt(now, due) &&
+        held < HOLD_BYTES) {
         r->held = held;
         peers_hold(c->peers, r->id, &b, rest);
-        env_timer_start(&r->hold, due - now);
+        env_timer_start(&r->hold, time_diff(due, now));
     } else {
         (void)net_send_parts(c, r->id, &b, rest); /* Raft tolerates lost messages */
         run_note_sending(r);
@@ -218,9 +221,10 @@ bool flow_repeats_answer(struct cluster *c, const struct raft_message *m)
 {
     const struct raft_append_entries_result *result = &m->append_entries_result;
     struct flow *f = c->flow;
-    uint64_t now = env_now(c->loop);
+    struct instant now = env_now(c->loop);
     if (!result->rejected && f->answer.to == m->server_id && f->answer.term == result->term &&
-        f->answer.index == result->last_log_index && now - f->answer.at < REPEAT_MS * ENV_MS) {
+        f->answer.index == result->last_log_index &&
+        time_lt(time_diff(now, f->answer.at), REPEAT_TIME)) {
         return true;
     }
     f->answer.to = result->rejected ? 0 : m->server_id;
@@ -247,8 +251,9 @@ bool flow_is_behind(const struct cluster *c, uint64_t id)
  * sent once for each of them. */
 static void run_on_refusal(struct cluster *c, struct run *r)
 {
-    uint64_t now = env_now(c->loop);
-    if (now - r->refused_at > peers_round_trip(c->peers, r->id) + HEARTBEAT_MS * ENV_MS) {
+    struct instant now = env_now(c->loop);
+    if (time_gt(time_diff(now, r->refused_at),
+                time_add(peers_round_trip(c->peers, r->id), HEARTBEAT_TIME))) {
         r->refused_at = now;
         r->term = 0;
     }

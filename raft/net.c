@@ -25,8 +25,10 @@
     "node %" PRIu64 " was recovered as a new cluster, which has replaced the source: node %" PRIu64 " must not run as a member of the old cluster %s. Its binlog files may have commits that the new cluster lacks. Save them, empty its data directory, and join the new cluster"
 /* clang-format on */
 
-constexpr int FORM_MS = 200;    /* time between two formation messages to the same node */
-constexpr int REPORT_MS = 1000; /* time between two reports to the same member */
+/* time between two formation messages to the same node */
+constexpr struct duration FORM_TIME = MILLISECONDS(200);
+/* time between two reports to the same member */
+constexpr struct duration REPORT_TIME = SECONDS(1);
 constexpr int FRAME_MAX = MESSAGE_HEAD + MESSAGE_MAX;
 
 struct net {
@@ -284,7 +286,7 @@ static void net_repeat_formation(struct env_timer *timer)
     if (net_is_forming(c) && !c->net->ended) {
         net_tell_formation_to_all(c);
         net_step_formation(c);
-        env_timer_start(timer, FORM_MS * ENV_MS);
+        env_timer_start(timer, FORM_TIME);
     }
 }
 
@@ -533,7 +535,7 @@ void net_report(struct cluster *c, uint64_t id)
 static void net_report_to_all(struct env_timer *timer)
 {
     struct cluster *c = CONTAINER_OF(timer, struct net, report)->cluster;
-    env_timer_start(timer, REPORT_MS * ENV_MS);
+    env_timer_start(timer, REPORT_TIME);
     cluster_tick(c);
     net_report(c, 0);
 }
@@ -575,9 +577,9 @@ int net_open(struct cluster *c, const struct env_addr *listen, const struct peer
     env_timer_open(c->loop, &c->net->form, net_repeat_formation);
     env_timer_open(c->loop, &c->net->report, net_report_to_all);
     net_members(c, c->formation.members, c->formation.n);
-    env_timer_start(&c->net->report, REPORT_MS * ENV_MS);
+    env_timer_start(&c->net->report, REPORT_TIME);
     if (net_is_forming(c)) {
-        env_timer_start(&c->net->form, 0);
+        env_timer_start(&c->net->form, DURATION_ZERO);
     }
     return 0;
 }

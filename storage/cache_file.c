@@ -23,8 +23,9 @@ constexpr int STREAK_READING = 2; /* an iterator that has gone on to this many b
 constexpr int AHEAD_BYTES = 24 << 20; /* the most that an iterator asks for in advance */
 constexpr int AHEAD_REQUESTS = 16;    /* the same, as a number of requests */
 constexpr int CHECK_PART = 64 << 10;  /* bytes to read at once for a checksum */
-constexpr int POLL_MIN_US = 2000; /* time until a waiting iterator looks again; it grows by half */
-constexpr int POLL_MAX_US = 200000;
+/* time until a waiting iterator looks again; it grows by half */
+constexpr struct duration POLL_MIN = MICROSECONDS(2000);
+constexpr struct duration POLL_MAX = MICROSECONDS(200000);
 
 /* The beginning of a group of blocks. */
 struct group {
@@ -108,7 +109,9 @@ static void poll_timer_fired(struct env_timer *timer)
 {
     struct store_sub *sub = CONTAINER_OF(timer, struct store_sub, poll);
     sub->polls = false;
-    sub->poll_us = sub->poll_us < POLL_MAX_US ? sub->poll_us + sub->poll_us / 2 : POLL_MAX_US;
+    sub->poll_time = time_lt(sub->poll_time, POLL_MAX)
+                         ? time_add(sub->poll_time, duration_div(sub->poll_time, 2))
+                         : POLL_MAX;
     sub->changed(sub);
 }
 
@@ -117,10 +120,10 @@ static void poll_soon(struct store_sub *sub)
     if (!sub->poll.impl) {
         env_timer_open(sub->env, &sub->poll, poll_timer_fired);
     }
-    if (!sub->polls || !sub->poll_us) {
+    if (!sub->polls || !time_is_set(sub->poll_time)) {
         sub->polls = true;
-        sub->poll_us = sub->poll_us ? sub->poll_us : POLL_MIN_US;
-        env_timer_start(&sub->poll, sub->poll_us * UINT64_C(1000));
+        sub->poll_time = time_is_set(sub->poll_time) ? sub->poll_time : POLL_MIN;
+        env_timer_start(&sub->poll, sub->poll_time);
     }
 }
 
@@ -182,7 +185,7 @@ static int open_block(struct cache_file *f, uint32_t block, enum cache_use use,
         return rv == E_NOTFOUND ? ask_for_block(f, path, block, use, em) : rv;
     }
     if (has_right_sum(*file, n) && (block == CACHE_INDEX || *n == cache_bytes(f->size, block, 1))) {
-        f->sub->poll_us = 0;
+        f->sub->poll_time = DURATION_ZERO;
         return 0;
     }
     env_log(env, ENV_WARN, "removing a damaged file from the cache file=%s", path);

@@ -123,7 +123,7 @@ struct store_sub {
     /* for iterators that wait for the archive; see storage/cache_file.c */
     struct env_timer poll;
     bool polls;
-    uint32_t poll_us;
+    struct duration poll_time;
 };
 
 /* Subscribes on `env`. changed() is called when the first file set has arrived. Later it is called

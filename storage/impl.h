@@ -64,7 +64,7 @@ struct store_job {
     /* link in a list of waiting jobs: first store.held, later writer.waiting */
     struct store_job *next;
     enum job_kind kind;
-    uint64_t queued_at;
+    struct instant queued_at;
     uint64_t index;
     uint64_t offset, boundary;
     uint32_t sum; /* JOB_FILE: CRC32C of the file before the new one */
@@ -165,7 +165,7 @@ struct store {
      * wakes up less often. */
     struct store_job *held, **held_tail;
     size_t held_bytes;
-    uint64_t posted_at;
+    struct instant posted_at;
     struct env_timer hold;
     bool holding; /* the timer `hold` is running */
     struct store_damage damages[DAMAGES_MAX];

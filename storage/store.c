@@ -22,13 +22,13 @@
 #include <string.h>
 
 /* how long, and up to how many bytes, small writes are held back */
-#define HOLD_NS (2 * ENV_MS)
+constexpr struct duration HOLD_TIME = MILLISECONDS(2);
 constexpr int HOLD_BYTES = 64 << 10;
 
-/* Between ROOM_MIN and ROOM_MAX bytes may wait to be written. A write is late after LATE_MS. */
+/* Between ROOM_MIN and ROOM_MAX bytes may wait to be written. A write is late after LATE_TIME. */
 constexpr int ROOM_MIN = 4 << 20;
 constexpr int ROOM_MAX = 64 << 20;
-constexpr int LATE_MS = 400;
+constexpr struct duration LATE_TIME = MILLISECONDS(400);
 
 /* ---- open ---- */
 
@@ -130,10 +130,10 @@ void store_give_way(struct store *store, bool gives_way)
     atomic_store(&store->gives_way, gives_way);
 }
 
-uint64_t store_rest_after(const struct store *store, uint64_t worked)
+struct duration store_rest_after(const struct store *store, struct duration worked)
 {
-    uint64_t rest = atomic_load(&store->gives_way) ? 3 * worked : 0;
-    return rest < ENV_S ? rest : ENV_S;
+    struct duration rest = atomic_load(&store->gives_way) ? duration_mul(worked, 3) : DURATION_ZERO;
+    return time_min(rest, SECONDS(1));
 }
 
 /* ---- a finished job, on the loop ---- */
@@ -143,7 +143,7 @@ uint64_t store_rest_after(const struct store *store, uint64_t worked)
  * shrinks while writes are late. It shrinks by half of each write, so that commits never stop. */
 static void store_adjust_room(struct store *store, const struct store_job *write)
 {
-    store->was_late = env_now(store->loop) - write->queued_at > LATE_MS * ENV_MS;
+    store->was_late = time_gt(env_since(store->loop, write->queued_at), LATE_TIME);
     uint64_t shrunk = store->room > ROOM_MIN + write->n / 2 ? store->room - write->n / 2 : ROOM_MIN;
     uint64_t grown = store->room + write->n / 2 < ROOM_MAX ? store->room + write->n / 2 : ROOM_MAX;
     store->room = store->was_late ? shrunk : grown;
@@ -295,9 +295,9 @@ static void store_do(struct store *store, const struct store_job *content)
     if (job->kind != JOB_WRITE || store->held_bytes >= HOLD_BYTES) {
         store_post_held(store);
     } else if (!store->holding) {
-        uint64_t since = job->queued_at - store->posted_at;
+        struct duration since = time_diff(job->queued_at, store->posted_at);
         store->holding = true;
-        env_timer_start(&store->hold, since < HOLD_NS ? HOLD_NS - since : 0);
+        env_timer_start(&store->hold, time_diff_or_zero(HOLD_TIME, since));
     }
 }
 

@@ -210,9 +210,9 @@ bool store_is_late(const struct store *store);
 
 /* Tells the background work on the files whether to give way to commits. */
 void store_give_way(struct store *store, bool gives_way);
-/* Returns how long background work has to rest after a step that took `worked` ns: three times as
- * long while it gives way, but at most a second. Any thread may call it. */
-uint64_t store_rest_after(const struct store *store, uint64_t worked);
+/* Returns how long background work has to rest after a step that took `worked`: three times as long
+ * while it gives way, but at most a second. Any thread may call it. */
+struct duration store_rest_after(const struct store *store, struct duration worked);
 
 /* Does all remaining jobs, ends the storage thread, frees the store, then calls closed(arg). All
  * subscribers must have left before. */

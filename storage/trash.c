@@ -21,7 +21,7 @@ constexpr int LARGE_BLOCKS = 16;
 
 /* A file is shortened by so many bytes at a time, with this pause between two steps. */
 constexpr int STEP_BYTES = 4 << 20;
-constexpr int PAUSE_MS = 4;
+constexpr struct duration PAUSE = MILLISECONDS(4);
 
 struct deletion {
     struct env_msg msg;
@@ -69,7 +69,7 @@ static void trash_step(struct env_timer *timer)
         trash_forget_first(t);
     }
     if (t->first) {
-        env_timer_start(timer, PAUSE_MS * ENV_MS);
+        env_timer_start(timer, PAUSE);
     }
 }
 
@@ -79,7 +79,7 @@ static void trash_take(struct env_msg *msg)
     struct trash *t = d->trash;
     if (!t->first) {
         t->tail = &t->first;
-        env_timer_start(&t->pause, 0);
+        env_timer_start(&t->pause, DURATION_ZERO);
     }
     *t->tail = d;
     t->tail = &d->next;

@@ -63,7 +63,7 @@ struct verify {
     struct file_check check;
     size_t at;
     uint64_t bytes_before; /* total bytes of the files that are already checked */
-    uint64_t began;
+    struct instant began;
     bool over;
     unsigned sent;
 };
@@ -266,13 +266,15 @@ static void verify_end(struct verify *v)
     file_check_end(&v->check);
 }
 
-static void verify_schedule_step(struct verify *v, uint64_t step_began)
+static void verify_schedule_step(struct verify *v, struct instant step_began)
 {
     uint64_t bytes = v->bytes_before + (v->check.scan ? scan_at(v->check.scan) : 0);
-    uint64_t due = v->rate ? (uint64_t)((double)bytes / (double)v->rate * (double)ENV_S) : 0;
-    uint64_t now = env_now(v->env), spent = now - v->began;
-    uint64_t pause = (due > spent ? due - spent : 0) + store_rest_after(v->store, now - step_began);
-    if (pause > ENV_MS) {
+    struct duration due = v->rate ? SECONDS((double)bytes / (double)v->rate) : DURATION_ZERO;
+    struct instant now = env_now(v->env);
+    struct duration spent = time_diff(now, v->began);
+    struct duration pause = time_add(time_diff_or_zero(due, spent),
+                                     store_rest_after(v->store, time_diff(now, step_began)));
+    if (time_gt(pause, MILLISECONDS(1))) {
         env_timer_start(&v->pause, pause);
     } else {
         env_post(v->env, &v->step_msg);
@@ -284,7 +286,7 @@ static void verify_step(struct verify *v)
     struct file_check *c = &v->check;
     struct verify_report *r = MEM_NEW(struct verify_report, .msg.run = verify_reported,
                                       .verify = v);
-    uint64_t began = env_now(v->env);
+    struct instant began = env_now(v->env);
     int rv = 0;
     if (v->at == v->n) {
         r->last = true;
@@ -317,7 +319,7 @@ static void verify_step(struct verify *v)
 static void verify_run_step(struct env_msg *msg)
 {
     struct verify *v = CONTAINER_OF(msg, struct verify, step_msg);
-    if (!v->began) {
+    if (!time_is_set(v->began)) {
         v->began = env_now(v->env);
         env_timer_open(v->env, &v->pause, v->pause.fired);
     }

@@ -55,7 +55,7 @@ bool tokens_find_key(const struct control *control, const char *id, uint8_t key[
 
 bool tokens_is_expired(const struct control *control, const struct record_token *token)
 {
-    return env_wall(control->loop) >= token->expires;
+    return time_ge(env_wall(control->loop), token->expires);
 }
 
 bool tokens_account_exists(const struct control *control, const char *user)
@@ -182,7 +182,7 @@ void sql_create_token(struct sql_call *call)
     memcpy(t.id, token.id, sizeof t.id);
     memcpy(t.key, token.key, sizeof t.key);
     t.uses = (uint32_t)uses;
-    t.expires = env_wall(control->loop) + seconds * 1000000;
+    t.expires = time_add(env_wall(control->loop), SECONDS(seconds));
     if (seal_key->id) {
         env_random(control->loop, nonce, sizeof nonce);
         seal_close(&t.seal, seal_key, nonce, t.key, sizeof t.key);

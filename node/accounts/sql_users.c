@@ -509,7 +509,7 @@ static bool read_tables(struct sql_call *call, struct user_change *change)
 /* Reads what follows HOLD: seconds, or MAX and bytes. */
 static bool read_hold(struct sql_call *call, struct user_change *change)
 {
-    constexpr int HOLD_MAX_S = 3650 * 86400;
+    constexpr struct duration HOLD_MAX = SECONDS(3650 * 86400);
     if (sql_take_word(call, "MAX")) {
         return sql_read_number(call, &change->hold.max_bytes) &&
                (change->hold.max_bytes ||
@@ -517,7 +517,7 @@ static bool read_hold(struct sql_call *call, struct user_change *change)
     }
     bool ok = sql_read_number(call, &change->hold.seconds);
     change->holds = change->hold.seconds ? TURN_ON : TURN_OFF;
-    return ok && (change->hold.seconds <= HOLD_MAX_S ||
+    return ok && (change->hold.seconds <= duration_s(HOLD_MAX) ||
                   sql_fail(call, ERROR_invalid_argument, "a hold lasts ten years at most"));
 }
 

@@ -19,7 +19,7 @@
 
 /* MySQL's error number if a server cannot be reached */
 constexpr int CANNOT_CONNECT = 2003;
-constexpr int ANSWER_S = 3; /* time limit of the query for a lock */
+constexpr struct duration ANSWER_TIME = SECONDS(3); /* time limit of the query for a lock */
 
 /* one trial login */
 struct trial_login {
@@ -97,7 +97,7 @@ static void trial_ask_for_lock(void *owner)
 {
     struct trial_login *r = owner;
     LOCAL_STR(sql) = mem_printf("SELECT IS_USED_LOCK('%s') LIMIT 1", (const char *)r->what);
-    client_query(r->client, sql, ANSWER_S * ENV_S, trial_lock_answered);
+    client_query(r->client, sql, ANSWER_TIME, trial_lock_answered);
 }
 
 static void trial_begin(struct sql_call *call, const struct client_handler *handler,

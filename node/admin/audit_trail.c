@@ -20,16 +20,17 @@ constexpr int OUTBOX_MAX = 256;
 /* further notes of an account are only counted, unless it is an admin */
 constexpr int OUTBOX_OF_ACCOUNT = 32;
 /* the values for audit_note.repeats_s */
-constexpr int ROUTINE_REPEATS_S = 86400;
-constexpr int JOB_REPEATS_S = 3600;
-constexpr int CLIENT_REPEATS_S = 60;
+constexpr struct duration ROUTINE_REPEATS_TIME = SECONDS(86400);
+constexpr struct duration JOB_REPEATS_TIME = SECONDS(3600);
+constexpr struct duration CLIENT_REPEATS_TIME = SECONDS(60);
 constexpr int QUOTAS = 64; /* the last one is for all accounts that have found no other */
 
-/* Counts the journal lines of one account and one kind, within CLIENT_REPEATS_S. */
+/* Counts the journal lines of one account and one kind, within CLIENT_REPEATS_TIME. */
 struct line_quota {
     const char *kind; /* NULL: the slot is free */
     char account[sizeof((struct audit_author *)0)->account];
-    uint64_t since, lines; /* `lines` includes those that were dropped */
+    struct instant since;
+    uint64_t lines; /* `lines` includes those that were dropped */
 };
 
 static const char REFUSED[] = "refused"; /* a kind that only the journal has */
@@ -41,7 +42,7 @@ struct audit_trail {
     struct line_quota quotas[QUOTAS];
     struct audit outbox, sent; /* `sent` is on its way to the leader, or must be sent again */
     bool is_sending;
-    uint64_t next_send; /* the earliest time for that, by the loop's clock */
+    struct instant next_send; /* the earliest time for that, by the loop's clock */
 };
 
 struct audit_trail *audit_trail_new(struct control *control)
@@ -104,12 +105,13 @@ char *audit_trail_text_of(const struct sql_statement *s)
 static struct audit_note make_note(const struct audit_trail *t, enum audit_kind kind,
                                    const struct audit_author *author, const char *text)
 {
-    uint64_t now = env_wall(t->control->loop);
+    struct wall_time now = env_wall(t->control->loop);
     struct audit_note note = {
         .first = now, .last = now, .times = 1, .kind = kind, .author = *author};
-    note.repeats_s = author->origin == AUDIT_BY_JOB                           ? JOB_REPEATS_S
-                     : author->origin != AUDIT_BY_ADMIN || kind == AUDIT_READ ? CLIENT_REPEATS_S
-                                                                              : 0;
+    note.repeats_s = author->origin == AUDIT_BY_JOB ? duration_s(JOB_REPEATS_TIME)
+                     : author->origin != AUDIT_BY_ADMIN || kind == AUDIT_READ
+                         ? (int)duration_s(CLIENT_REPEATS_TIME)
+                         : 0;
     text_shorten(note.text, sizeof note.text, text);
     return note;
 }
@@ -119,7 +121,7 @@ static struct audit_note note_of_statement(const struct audit_trail *t, enum aud
 {
     struct audit_author author = sql_session_author(&s->session);
     struct audit_note note = make_note(t, kind, &author, text);
-    note.repeats_s = s->row->where & ROUTINE ? ROUTINE_REPEATS_S : note.repeats_s;
+    note.repeats_s = s->row->where & ROUTINE ? duration_s(ROUTINE_REPEATS_TIME) : note.repeats_s;
     return note;
 }
 
@@ -128,7 +130,7 @@ static struct audit_note note_of_statement(const struct audit_trail *t, enum aud
 /* Progress reports and the work of jobs get a line only for the first of their repetitions. */
 static bool is_routine_repetition(const struct audit_trail *t, const struct audit_note *note)
 {
-    return note->repeats_s > CLIENT_REPEATS_S &&
+    return note->repeats_s > duration_s(CLIENT_REPEATS_TIME) &&
            (audit_find_repeated(&cluster_state(t->control->cluster)->audit, note) ||
             audit_find_repeated(&t->sent, note) || audit_find_repeated(&t->outbox, note));
 }
@@ -153,7 +155,8 @@ static void quotas_expire(struct audit_trail *t)
 {
     struct env *loop = t->control->loop;
     for (struct line_quota *q = t->quotas; q < t->quotas + QUOTAS; q++) {
-        bool is_over = env_now(loop) - q->since >= CLIENT_REPEATS_S * ENV_S || t->control->closing;
+        bool is_over = time_ge(env_since(loop, q->since), CLIENT_REPEATS_TIME) ||
+                       t->control->closing;
         if (is_over && q->lines > AUDIT_LINES_MAX) {
             env_log(loop, ENV_WARN, "audit: dropped lines=%" PRIu64 " kind=%s account=%s",
                     q->lines - AUDIT_LINES_MAX, q->kind, q->account);
@@ -205,9 +208,10 @@ static void propose_notes(struct cluster *cluster, const void *notes, size_t n,
 void audit_trail_renew(struct audit_trail *t)
 {
     struct cluster *cluster = t->control->cluster;
-    uint64_t now = env_now(t->control->loop);
+    struct instant now = env_now(t->control->loop);
     quotas_expire(t);
-    if (t->is_sending || now < t->next_send || !(t->sent.n + t->outbox.n) || t->control->closing) {
+    if (t->is_sending || time_lt(now, t->next_send) || !(t->sent.n + t->outbox.n) ||
+        t->control->closing) {
         return;
     }
     if (!t->sent.n) {
@@ -220,7 +224,7 @@ void audit_trail_renew(struct audit_trail *t)
         audit_note_put(&question, audit_at(&t->sent, i));
     }
     t->is_sending = true;
-    t->next_send = now + ENV_S / 2;
+    t->next_send = time_add(now, MILLISECONDS(500));
     if (cluster_leading(cluster)) {
         propose_notes(cluster, question.data + 1, question.len - 1, outbox_was_stored, t);
     } else {
@@ -240,7 +244,7 @@ static void put_in_outbox(struct audit_trail *t, struct audit_note note)
         snprintf(note.text, sizeof note.text,
                  "(too many statements; see the log of node %" PRIu64 ")",
                  cluster_id(t->control->cluster));
-        note.repeats_s = JOB_REPEATS_S;
+        note.repeats_s = duration_s(JOB_REPEATS_TIME);
     }
     if (t->outbox.n < (is_admin ? 2 * OUTBOX_MAX : OUTBOX_MAX) ||
         audit_find_repeated(&t->outbox, &note)) {

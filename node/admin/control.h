@@ -26,8 +26,8 @@ struct control {
     struct env_addr address; /* where replicas reach this node */
     struct serve *serve;
     struct lag *lag;
-    uint64_t started_wall;   /* start of this process, microseconds since 1970 */
-    const char *server_uuid; /* of this node */
+    struct wall_time started_wall; /* start of this process */
+    const char *server_uuid;       /* of this node */
     uint32_t server_id;
     /* when the certificates for clients and for the other members expire, in seconds since 1970; 0:
      * there is no such certificate */

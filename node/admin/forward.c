@@ -19,11 +19,11 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 
-/* seconds that a reply waits for this node to apply the leader's entries */
-constexpr int BEHIND_S = 2;
+/* the time that a reply waits for this node to apply the leader's entries */
+constexpr struct duration BEHIND_TIME = SECONDS(2);
 
-/* A reply does not wait for that if a write to this node's log has hung for this many ms. */
-constexpr int HANGS_MS = 500;
+/* A reply does not wait for that if a write to this node's log has hung for this time. */
+constexpr struct duration HANGS_TIME = MILLISECONDS(500);
 
 struct forwarded_request { /* a request of this node's clients that was sent to the leader */
     struct forwarded_request *next;
@@ -33,7 +33,7 @@ struct forwarded_request { /* a request of this node's clients that was sent to 
      * too, before the client gets the reply. 0: the leader has not replied yet. */
     uint64_t index;
     /* when the client gets the reply at the latest, even if this node has not applied the entry */
-    uint64_t until;
+    struct instant until;
 };
 
 struct forward {
@@ -58,20 +58,21 @@ static void end_forwarded(struct forwarded_request *e)
 
 static void send_due_replies(struct forward *f)
 {
-    uint64_t applied = cluster_state(f->control->cluster)->index, now = env_now(f->control->loop);
+    uint64_t applied = cluster_state(f->control->cluster)->index;
+    struct instant now = env_now(f->control->loop);
     /* A node whose disk hangs applies nothing. If each statement waited in vain, a source change
      * that runs there would keep clients from writing for half a minute. */
-    bool waits = false, hangs = cluster_writing(f->control->cluster) >= HANGS_MS * ENV_MS;
+    bool waits = false, hangs = time_ge(cluster_writing(f->control->cluster), HANGS_TIME);
     for (struct forwarded_request *e = f->requests, *next; e; e = next) {
         next = e->next;
-        if (e->index && (applied >= e->index || now >= e->until || hangs)) {
+        if (e->index && (applied >= e->index || time_ge(now, e->until) || hangs)) {
             end_forwarded(e);
         } else {
             waits = waits || e->index;
         }
     }
     if (waits) {
-        env_timer_start(&f->timer, 100 * ENV_MS);
+        env_timer_start(&f->timer, MILLISECONDS(100));
     }
 }
 
@@ -123,7 +124,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
         e->request = nullptr;
         end_forwarded(e);
         if (moved) {
-            request->move.until = env_now(f->control->loop) + LEADER_MOVE_S * ENV_S;
+            request->move.until = env_after(f->control->loop, LEADER_MOVE_TIME);
         }
         request->statement->is_audited = false;
         sql_run(f->control, request);
@@ -147,7 +148,7 @@ static void leader_replied(void *arg, int status, struct cur *answer)
             err_text(status));
     }
     e->index = e->index ? e->index : 1;
-    e->until = env_now(f->control->loop) + BEHIND_S * ENV_S;
+    e->until = env_after(f->control->loop, BEHIND_TIME);
     post_due_replies(f);
 }
 

@@ -11,7 +11,8 @@
 
 #include "node/admin/control.h"
 
-constexpr int LEADER_MOVE_S = 5; /* seconds after which a leader transfer counts as failed */
+/* the time after which a leader transfer counts as failed */
+constexpr struct duration LEADER_MOVE_TIME = SECONDS(5);
 
 struct forward;
 

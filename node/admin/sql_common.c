@@ -53,18 +53,19 @@ const char *sql_ask(struct sql_call *call, const char *name)
 bool sql_waits_for_file(struct sql_call *call, int rv, const struct errmsg *em)
 {
     /* less than the timeout of the holdfast command */
-    constexpr int PAUSE_MS = 5;
-    constexpr int WAIT_S = 8;
+    constexpr struct duration PAUSE = MILLISECONDS(5);
+    constexpr struct duration WAIT_TIME = SECONDS(8);
     struct sql_statement *s = call->statement;
-    uint64_t now = env_now(call->env);
+    struct instant now = env_now(call->env);
     if (rv != ITERATOR_WAITS) {
         return false;
     }
-    s->waits_since = s->waits_since ? s->waits_since : now;
-    if (now - s->waits_since > WAIT_S * ENV_S) {
+    s->waits_since = time_is_set(s->waits_since) ? s->waits_since : now;
+    if (time_gt(time_diff(now, s->waits_since), WAIT_TIME)) {
         sql_fail(call, ERROR_busy, "%s; try again", em->text);
     } else {
-        s->again_at = now + PAUSE_MS * ENV_MS + (now - s->waits_since) / 50;
+        s->again_at = time_add(time_add(now, PAUSE),
+                               duration_div(time_diff(now, s->waits_since), 50));
         s->asks = s->asks ? s->asks : sql_vars_new();
         call->asks = call->failed = true;
     }
@@ -139,12 +140,12 @@ bool sql_read_time(const char *text, uint32_t *time)
     return true;
 }
 
-void sql_time_text(uint64_t wall, char text[SQL_TIME_SIZE])
+void sql_time_text(struct wall_time wall, char text[SQL_TIME_SIZE])
 {
-    time_t seconds = (time_t)(wall / 1000000);
+    time_t seconds = (time_t)(wall_time_s(wall));
     struct tm tm;
     text[0] = 0;
-    if (wall && gmtime_r(&seconds, &tm)) {
+    if (time_is_set(wall) && gmtime_r(&seconds, &tm)) {
         strftime(text, SQL_TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm);
     }
 }

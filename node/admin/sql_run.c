@@ -24,7 +24,7 @@
 #include <string.h>
 
 /* time between two checks of things that no message reports, such as who leads */
-#define LOOK_EVERY (20 * ENV_MS)
+constexpr struct duration LOOK_EVERY = MILLISECONDS(20);
 
 /* Splits the text into tokens, and removes semicolons at its end. */
 static bool read_statement_tokens(struct sql_session *session, struct sql_statement *s,
@@ -169,7 +169,7 @@ enum sql_outcome sql_dispatch(const struct sql_language *language, struct sql_se
 {
     reply_ok(reply);
     *statement = nullptr;
-    session->wait_until = 0;
+    session->wait_until = INSTANT_NONE;
     if (n > SQL_TEXT_MAX) {
         reply_error(reply, 1153, "08S01",
                     "Got a packet bigger than 'max_allowed_packet' bytes: %zu (at most %d)", n,
@@ -240,21 +240,22 @@ bool sql_find_marks(const struct sql_language *language, struct sql_session *ses
 constexpr int WAITERS_MAX = 1024; /* maximum number of statements that wait at the same time */
 /* maximum number of waiting statements of one account */
 constexpr int WAITERS_OF_ACCOUNT_MAX = 256;
-/* milliseconds from applying a log entry to checking the waiting statements */
-constexpr int SOON_MS = 1;
-constexpr int LOOK_S = 1; /* seconds between two checks if no log entry is applied */
+/* the time from applying a log entry to checking the waiting statements */
+constexpr struct duration SOON_TIME = MILLISECONDS(1);
+/* the time between two checks if no log entry is applied */
+constexpr struct duration LOOK_TIME = SECONDS(1);
 
 struct waiter {
     struct sql_request *request;
     /* the GTID that the statement waits for; unset (no flavour): it only waits until `until` */
     struct gtid gtid;
-    uint64_t until;
+    struct instant until;
 };
 
 struct sql_waiting {
     struct control *control;
     struct env_timer timer;
-    bool soon; /* the timer fires within SOON_MS */
+    bool soon; /* the timer fires within SOON_TIME */
     struct waiter waiters[WAITERS_MAX];
     size_t n;
 };
@@ -273,7 +274,7 @@ static void check_waiters(struct env_timer *timer)
     struct control *control = w->control;
     const struct gtid_set *held = cluster_state(control->cluster)->executed;
     struct sql_request *due[WAITERS_MAX];
-    uint64_t now = env_now(control->loop), next = now + LOOK_S * ENV_S;
+    struct instant now = env_now(control->loop), next = time_add(now, LOOK_TIME);
     size_t n_due = 0, n = w->n;
     w->n = 0;
     w->soon = false;
@@ -281,29 +282,29 @@ static void check_waiters(struct env_timer *timer)
         const struct waiter *waiter = &w->waiters[i];
         if (is_waiter_gone(control, waiter)) {
             control_reply(waiter->request);
-        } else if (now >= waiter->until ||
+        } else if (time_ge(now, waiter->until) ||
                    (waiter->gtid.flavour && held && gtid_set_contains(held, &waiter->gtid))) {
             due[n_due++] = waiter->request;
         } else {
-            next = waiter->until < next ? waiter->until : next;
+            next = time_min(waiter->until, next);
             w->waiters[w->n++] = *waiter;
         }
     }
     if (w->n) {
-        env_timer_start(&w->timer, next - now);
+        env_timer_start(&w->timer, time_diff(next, now));
     }
     for (size_t i = 0; i < n_due; i++) {
         sql_run(control, due[i]); /* the statement may wait again */
     }
 }
 
-/* Checks the waiting statements within SOON_MS. If this was requested already, the timer is left
+/* Checks the waiting statements within SOON_TIME. If this was requested already, the timer is left
  * alone. Otherwise it would never fire while log entries come quickly. */
 static void check_soon(struct sql_waiting *w)
 {
     if (!w->soon) {
         w->soon = true;
-        env_timer_start(&w->timer, SOON_MS * ENV_MS);
+        env_timer_start(&w->timer, SOON_TIME);
     }
 }
 
@@ -327,7 +328,7 @@ static bool may_add_waiter(const struct sql_waiting *w, const struct sql_request
 
 /* Keeps the statement, and runs it again when this node holds the GTID, or at `until` at the
  * latest. With gtid NULL it runs again at `until`. The call fails if too many statements wait. */
-static void wait_on_loop(struct sql_call *call, const struct gtid *gtid, uint64_t until)
+static void wait_on_loop(struct sql_call *call, const struct gtid *gtid, struct instant until)
 {
     struct control *control = call->control;
     struct sql_waiting *w = control->waiting;
@@ -401,11 +402,11 @@ static void send_asked_values(struct sql_call *call)
     const struct gtid_set *held = cluster_state(call->control->cluster)->executed;
     const char *name;
     if (s->awaited.flavour && !(held && gtid_set_contains(held, &s->awaited)) &&
-        env_now(call->control->loop) < s->session.wait_until) {
+        time_lt(env_now(call->control->loop), s->session.wait_until)) {
         wait_on_loop(call, &s->awaited, s->session.wait_until);
         return;
     }
-    if (env_now(call->control->loop) < s->again_at) {
+    if (time_lt(env_now(call->control->loop), s->again_at)) {
         wait_on_loop(call, nullptr, s->again_at);
         return;
     }
@@ -446,7 +447,7 @@ void sql_run(struct control *control, struct sql_request *request)
         return;
     }
     if (!s->asks && s->row->where & AT_LEADER && !cluster_leading(control->cluster) &&
-        !request->move.until) {
+        !time_is_set(request->move.until)) {
         forward_request(control->forward, request);
         return;
     }
@@ -465,7 +466,7 @@ void sql_run(struct control *control, struct sql_request *request)
     if (call.must_wait && !call.failed) {
         reply_free(&request->reply);
         reply_ok(&request->reply);
-        wait_on_loop(&call, nullptr, env_now(control->loop) + LOOK_EVERY);
+        wait_on_loop(&call, nullptr, env_after(control->loop, LOOK_EVERY));
     }
     if (!call.later) {
         control_reply(request);

@@ -286,7 +286,7 @@ static void put_event(struct event_listing *l, const struct iterator_event *ev)
     TABLE_ROW(l->table, ev->file, ev->start);
     if (l->with_time) {
         char time[SQL_TIME_SIZE];
-        sql_time_text((uint64_t)h.timestamp * 1000000, time);
+        sql_time_text(wall_time_from_s((uint64_t)h.timestamp), time);
         table_text(l->table, time);
     }
     table_text(l->table, event_type_name(h.type));

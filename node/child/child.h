@@ -29,8 +29,8 @@ struct child {
     bool is_brief;
     bool repeats; /* an error is logged even if it equals the line before it */
 
-    pid_t pid;      /* also its process group; 0: the child is not running */
-    uint64_t since; /* when it was started, ns; 0: never */
+    pid_t pid;            /* also its process group; 0: the child is not running */
+    struct instant since; /* when it was started; 0: never */
     /* For people: what it wrote to CHILD_RESULT_FD, or how it has ended. Whether it has succeeded
      * depends on its exit status alone. */
     char result[1024];

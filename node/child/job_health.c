@@ -11,8 +11,8 @@
 constexpr int DOUBLINGS_MAX = 10;
 /* A program that runs for ever has recovered when it has run twice as long as the last time,
  * within these bounds. A fixed time would hide one that always crashes a little later. */
-constexpr int RECOVERED_MIN_S = 10;
-constexpr int RECOVERED_MAX_S = 600;
+constexpr struct duration RECOVERED_MIN = SECONDS(10);
+constexpr struct duration RECOVERED_MAX = SECONDS(600);
 
 /* clang-format off */
 #define USES_ACCOUNT \
@@ -21,36 +21,36 @@ constexpr int RECOVERED_MAX_S = 600;
 
 static const struct job_rules {
     const char *name, *purpose, *action;
-    unsigned first_pause_ms, longest_pause_ms;
+    struct duration first_pause, longest_pause;
     /* The pause may also grow to this multiple of the time that the attempt took. So an expensive
      * failure leaves the servers alone, and a cheap one is still retried soon. */
     unsigned rest;
-    unsigned quiet_s;   /* failures are normal for this long, as during the restart of a server */
-    unsigned overdue_s; /* an attempt that takes longer makes no progress; 0: it may take any time */
+    struct duration quiet_for;   /* failures are normal for this long, as during the restart of a server */
+    struct duration overdue; /* an attempt that takes longer makes no progress; 0: it may take any time */
 } RULES[JOB_KINDS] = {
-    [JOB_KIND_FAILOVER]        = {"failover", "replace the source", USES_ACCOUNT,                   250,   4000,  0, 10,    0},
-    [JOB_KIND_RESUME]          = {"resume", "finish or undo the source change", USES_ACCOUNT,       250,   4000,  0, 10,    0},
-    [JOB_KIND_REOPEN]          = {"reopen", "open the source after its restart", USES_ACCOUNT,      250,   4000,  0,  0,  600},
-    [JOB_KIND_CHECK]           = {"check", "check the database servers", USES_ACCOUNT,             5000,   5000,  0,  0,  600},
-    [JOB_KIND_REJOIN]          = {"rejoin", "rejoin", USES_ACCOUNT,                                1000,   1000, 20, 10, 7200},
-    [JOB_KIND_VERIFY]          = {"verify", "verify", USES_ACCOUNT,                                1000, 256000,  0,  7,    0},
-    [JOB_KIND_FAILOVER_HOOK]   = {"failover-hook", "run the [failover] command", READ_LOG,        10000,  10000,  0,  0,    0},
-    [JOB_KIND_SWITCHOVER_HOOK] = {"switchover-hook", "run the switchover_command", READ_LOG,      10000,  10000,  0,  0,    0},
-    [JOB_KIND_REPLICA_WATCH]   = {"replica-watch", "watch the replicas", READ_LOG,                  250,   2000,  0,  5,    0},
-    [JOB_KIND_ARCHIVE_PUSH]    = {"archive-push", "upload to the archive", READ_LOG,                250,  30000,  0,  5,    0},
-    [JOB_KIND_ARCHIVE_PULL]    = {"archive-pull", "download from the archive", READ_LOG,            250,   2000,  0,  5,    0},
-    [JOB_KIND_HOLDFAST_WATCH]  = {"holdfast-watch", "keep holdfast-watch running", READ_LOG,        250,   5000,  0,  5,    0},
+    [JOB_KIND_FAILOVER]        = {"failover", "replace the source", USES_ACCOUNT,                   MILLISECONDS(250),   MILLISECONDS(4000),  0, SECONDS(10),    DURATION_ZERO},
+    [JOB_KIND_RESUME]          = {"resume", "finish or undo the source change", USES_ACCOUNT,       MILLISECONDS(250),   MILLISECONDS(4000),  0, SECONDS(10),    DURATION_ZERO},
+    [JOB_KIND_REOPEN]          = {"reopen", "open the source after its restart", USES_ACCOUNT,      MILLISECONDS(250),   MILLISECONDS(4000),  0,  DURATION_ZERO,  SECONDS(600)},
+    [JOB_KIND_CHECK]           = {"check", "check the database servers", USES_ACCOUNT,             MILLISECONDS(5000),   MILLISECONDS(5000),  0,  DURATION_ZERO,  SECONDS(600)},
+    [JOB_KIND_REJOIN]          = {"rejoin", "rejoin", USES_ACCOUNT,                                SECONDS(1),   SECONDS(1), 20, SECONDS(10), SECONDS(7200)},
+    [JOB_KIND_VERIFY]          = {"verify", "verify", USES_ACCOUNT,                                SECONDS(1), MILLISECONDS(256000),  0,  SECONDS(7),    DURATION_ZERO},
+    [JOB_KIND_FAILOVER_HOOK]   = {"failover-hook", "run the [failover] command", READ_LOG,        MILLISECONDS(10000),  MILLISECONDS(10000),  0,  DURATION_ZERO,    DURATION_ZERO},
+    [JOB_KIND_SWITCHOVER_HOOK] = {"switchover-hook", "run the switchover_command", READ_LOG,      MILLISECONDS(10000),  MILLISECONDS(10000),  0,  DURATION_ZERO,    DURATION_ZERO},
+    [JOB_KIND_REPLICA_WATCH]   = {"replica-watch", "watch the replicas", READ_LOG,                  MILLISECONDS(250),   MILLISECONDS(2000),  0,  SECONDS(5),    DURATION_ZERO},
+    [JOB_KIND_ARCHIVE_PUSH]    = {"archive-push", "upload to the archive", READ_LOG,                MILLISECONDS(250),  MILLISECONDS(30000),  0,  SECONDS(5),    DURATION_ZERO},
+    [JOB_KIND_ARCHIVE_PULL]    = {"archive-pull", "download from the archive", READ_LOG,            MILLISECONDS(250),   MILLISECONDS(2000),  0,  SECONDS(5),    DURATION_ZERO},
+    [JOB_KIND_HOLDFAST_WATCH]  = {"holdfast-watch", "keep holdfast-watch running", READ_LOG,        MILLISECONDS(250),   MILLISECONDS(5000),  0,  SECONDS(5),    DURATION_ZERO},
 };
 /* clang-format on */
 
-/* A job that is running, or whose last attempt has failed. Times are ns of the loop's clock. */
+/* A job that is running, or whose last attempt has failed. */
 struct job {
     enum job_kind kind;
     uint32_t server_id;
     bool is_running;
     unsigned failures; /* in a row */
-    uint64_t began_at, first_failed_at, failed_at, retry_at;
-    uint64_t took; /* the last attempt that failed */
+    struct instant began_at, first_failed_at, failed_at, retry_at;
+    struct duration took; /* the last attempt that failed */
     char error[500];
 };
 
@@ -116,7 +116,7 @@ bool job_is_due(struct job_health *h, enum job_kind kind, uint32_t server_id, bo
         return false;
     }
     const struct job *job = job_find(h, kind, server_id);
-    return !job || env_now(h->loop) >= job->retry_at;
+    return !job || time_ge(env_now(h->loop), job->retry_at);
 }
 
 void job_began(struct job_health *h, enum job_kind kind, uint32_t server_id)
@@ -126,32 +126,35 @@ void job_began(struct job_health *h, enum job_kind kind, uint32_t server_id)
     job->began_at = env_now(h->loop);
 }
 
-static bool job_has_recovered(const struct job *job, uint64_t now)
+static bool job_has_recovered(const struct job *job, struct instant now)
 {
-    uint64_t ran = job->is_running ? now - job->began_at : 0;
+    struct duration ran = job->is_running ? time_diff(now, job->began_at) : DURATION_ZERO;
     return !job_is_of_leader(job->kind) &&
-           (ran >= RECOVERED_MIN_S * ENV_S + 2 * job->took || ran >= RECOVERED_MAX_S * ENV_S);
+           (time_ge(ran, time_add(RECOVERED_MIN, duration_mul(job->took, 2))) ||
+            time_ge(ran, RECOVERED_MAX));
 }
 
-uint64_t job_failed(struct job_health *h, enum job_kind kind, uint32_t server_id, const char *error)
+struct duration job_failed(struct job_health *h, enum job_kind kind, uint32_t server_id,
+                           const char *error)
 {
     const struct job_rules *rules = &RULES[kind];
     struct job *job = job_find_or_add(h, kind, server_id);
-    uint64_t now = env_now(h->loop);
+    struct instant now = env_now(h->loop);
     if (!job->failures || job_has_recovered(job, now)) {
         job->failures = 0;
         job->first_failed_at = now;
     }
-    job->took = job->is_running ? now - job->began_at : 0;
-    uint64_t longest = rules->longest_pause_ms * ENV_MS, rest = rules->rest * job->took;
-    uint64_t pause = rules->first_pause_ms * ENV_MS
-                     << (job->failures < DOUBLINGS_MAX ? job->failures : DOUBLINGS_MAX);
-    longest = rest > longest ? rest : longest;
-    pause = pause < longest ? pause : longest;
+    job->took = job->is_running ? time_diff(now, job->began_at) : DURATION_ZERO;
+    struct duration longest = rules->longest_pause, rest = duration_mul(job->took, rules->rest);
+    struct duration pause =
+        duration_mul(rules->first_pause,
+                     1ull << (job->failures < DOUBLINGS_MAX ? job->failures : DOUBLINGS_MAX));
+    longest = time_max(rest, longest);
+    pause = time_min(pause, longest);
     job->is_running = false;
     job->failures++;
     job->failed_at = now;
-    job->retry_at = now + pause;
+    job->retry_at = time_add(now, pause);
     text_shorten(job->error, sizeof job->error, error);
     return pause;
 }
@@ -171,14 +174,15 @@ bool job_has_failed(const struct job_health *h, enum job_kind kind, uint32_t ser
 /* One failure is always normal: a source change may begin during a check, for example. */
 bool job_next_trouble(const struct job_health *h, size_t *at, struct job_trouble *trouble)
 {
-    uint64_t now = env_now(h->loop);
+    struct instant now = env_now(h->loop);
     while (*at < h->n) {
         const struct job *job = &h->jobs[(*at)++];
         const struct job_rules *rules = &RULES[job->kind];
         bool keeps_failing = job->failures > 1 && !job_has_recovered(job, now) &&
-                             job->failed_at - job->first_failed_at >= rules->quiet_s * ENV_S;
-        bool is_overdue = job->is_running && rules->overdue_s &&
-                          now - job->began_at >= rules->overdue_s * ENV_S;
+                             time_ge(time_diff(job->failed_at, job->first_failed_at),
+                                     rules->quiet_for);
+        bool is_overdue = job->is_running && time_is_set(rules->overdue) &&
+                          time_ge(time_diff(now, job->began_at), rules->overdue);
         if (keeps_failing || is_overdue) {
             *trouble = (struct job_trouble){
                 .kind = job->kind,
@@ -188,7 +192,7 @@ bool job_next_trouble(const struct job_health *h, size_t *at, struct job_trouble
                 .action = rules->action,
                 .error = is_overdue ? "the program is still running, and seems to hang"
                                     : job->error,
-                .lasted = now - (job->failures ? job->first_failed_at : job->began_at)};
+                .lasted = time_diff(now, job->failures ? job->first_failed_at : job->began_at)};
             return true;
         }
     }

@@ -42,9 +42,9 @@ void job_health_free(struct job_health *h);
 /* True if the job is wanted, and need not pause. A job that is not wanted is forgotten. */
 bool job_is_due(struct job_health *h, enum job_kind kind, uint32_t server_id, bool is_wanted);
 void job_began(struct job_health *h, enum job_kind kind, uint32_t server_id);
-/* Returns the pause before the next attempt, in ns. `error` is only shown. */
-uint64_t job_failed(struct job_health *h, enum job_kind kind, uint32_t server_id,
-                    const char *error);
+/* Returns the pause before the next attempt. `error` is only shown. */
+struct duration job_failed(struct job_health *h, enum job_kind kind, uint32_t server_id,
+                           const char *error);
 /* The job has succeeded, or its failures do not matter any more. */
 void job_forget(struct job_health *h, enum job_kind kind, uint32_t server_id);
 void job_forget_kind(struct job_health *h, enum job_kind kind);
@@ -59,7 +59,7 @@ struct job_trouble {
     const char *purpose; /* follows "cannot", and precedes the address of its server */
     const char *action;  /* what an operator should do */
     const char *error;   /* valid until the next attempt ends */
-    uint64_t lasted;     /* ns */
+    struct duration lasted;
 };
 
 /* Iterates over the jobs in trouble. Set *at to 0 first. */

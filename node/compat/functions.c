@@ -29,7 +29,7 @@ struct function {
         *value = __VA_ARGS__; \
     }
 
-FUNCTION(unix_timestamp, sql_value_number((int64_t)(env_wall(call->env) / 1000000)))
+FUNCTION(unix_timestamp, sql_value_number((int64_t)(wall_time_s(env_wall(call->env)))))
 FUNCTION(version, sql_value_text(sql_version(call->session->view)))
 FUNCTION(database, sql_value_text(call->session->db[0] ? call->session->db : nullptr))
 FUNCTION(user,
@@ -40,7 +40,7 @@ FUNCTION(connection_id, sql_value_number(call->session->connection_id))
 
 static void function_now(struct sql_call *call, struct sql_value *value)
 {
-    time_t now = (time_t)(env_wall(call->env) / 1000000);
+    time_t now = (time_t)(wall_time_s(env_wall(call->env)));
     struct tm tm;
     char text[32] = "";
     if (gmtime_r(&now, &tm)) {
@@ -213,13 +213,14 @@ static bool may_wait(struct sql_call *call, const struct sql_value *seconds, boo
 {
     constexpr int LONGEST = 365 * 86400;
     struct sql_session *session = call->session;
-    uint64_t now = env_now(session->env);
-    if (!session->wait_until) {
+    struct instant now = env_now(session->env);
+    if (!time_is_set(session->wait_until)) {
         double s = seconds && seconds->text ? strtod(seconds->text, nullptr) : -1;
         bool endless = s < 0 || (s == 0 && zero_is_endless) || !(s < LONGEST);
-        session->wait_until = now + (endless ? LONGEST * ENV_S : (uint64_t)(s * 1e6) * 1000);
+        session->wait_until = time_add(now, endless ? SECONDS(LONGEST)
+                                                    : MICROSECONDS((uint64_t)(s * 1e6)));
     }
-    return now < session->wait_until;
+    return time_lt(now, session->wait_until);
 }
 
 /* Removes the held GTIDs from the set, and chooses one of the missing ones. False: none is

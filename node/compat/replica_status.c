@@ -157,7 +157,7 @@ static void put_mysql_columns(const struct status_pass *p, const struct replica_
     char error_time[24] = "";
     if (f->status.error[0]) {
         snprintf(error_time, sizeof error_time, "%llu",
-                 (unsigned long long)(f->status.error_wall / 1000000));
+                 (unsigned long long)(wall_time_s(f->status.error_wall)));
     }
     column_text(p, MYSQL, "Source_UUID", f->era ? f->era->origin.uuid : "");
     column_constants(p, MYSQL, "Source_Info_File= ~SQL_Delay=0 ~SQL_Remaining_Delay");

@@ -108,9 +108,9 @@ void sql_show_log_status(struct sql_call *call)
 struct connection_listing {
     struct sql_call *call;
     struct table *table;
-    bool uuids;   /* the flavour shows the uuids of replicas */
-    bool all;     /* for SHOW PROCESSLIST: show the connections of all accounts */
-    uint64_t now; /* microseconds */
+    bool uuids; /* the flavour shows the uuids of replicas */
+    bool all;   /* for SHOW PROCESSLIST: show the connections of all accounts */
+    struct wall_time now;
 };
 
 static void put_connected_replica(void *arg, const struct serve_replica *replica)
@@ -134,13 +134,13 @@ void sql_show_replicas(struct sql_call *call)
     reply_rows(call->reply, l.table);
 }
 
-/* The arguments are in the order of the columns. `since`: microseconds. */
+/* The arguments are in the order of the columns. */
 static void put_process(const struct connection_listing *l, uint32_t id, const char *user,
-                        const char *host, const char *db, const char *command, uint64_t since,
-                        const char *state, const char *info)
+                        const char *host, const char *db, const char *command,
+                        struct wall_time since, const char *state, const char *info)
 {
-    TABLE_ROW(l->table, id, user, host, db, command,
-              l->now > since ? (l->now - since) / 1000000 : 0, state, info);
+    TABLE_ROW(l->table, id, user, host, db, command, duration_s(time_diff_or_zero(l->now, since)),
+              state, info);
     if (sql_is_mariadb(l->call)) {
         table_text(l->table, "0.000"); /* the column Progress */
     }

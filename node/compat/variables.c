@@ -119,9 +119,9 @@ static void get_checksum(const struct sql_call *call, struct buf *out)
 
 static void get_timestamp(const struct sql_call *call, struct buf *out)
 {
-    uint64_t wall = env_wall(call->env);
-    buf_printf(out, "%llu.%06llu", (unsigned long long)(wall / 1000000),
-               (unsigned long long)(wall % 1000000));
+    struct wall_time wall = env_wall(call->env);
+    buf_printf(out, "%llu.%06llu", (unsigned long long)(wall_time_s(wall)),
+               (unsigned long long)(wall_time_us(wall) % 1000000));
 }
 
 static void get_hostname(const struct sql_call *, struct buf *out)

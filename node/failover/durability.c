@@ -12,7 +12,7 @@
 
 #include <stdio.h>
 
-constexpr int HOLD_S = 5;
+constexpr struct duration HOLD_TIME = SECONDS(5);
 constexpr int SCAN_PAUSES = 100; /* the scan of the source's tables takes at most 1% of the time */
 
 /* clang-format off */
@@ -87,10 +87,10 @@ static enum standby durability_best_standby(const struct state *state)
 }
 
 /* Counts only the time for which this node has led. */
-static uint64_t durability_seconds_since(const struct control *control, uint64_t at)
+static struct duration durability_since(const struct control *control, struct instant at)
 {
-    uint64_t followed_at = control->failover->durability.followed_at;
-    return (env_now(control->loop) - (at > followed_at ? at : followed_at)) / ENV_S;
+    struct instant followed_at = control->failover->durability.followed_at;
+    return duration_whole_s(env_since(control->loop, time_max(at, followed_at)));
 }
 
 static struct durability_facts durability_collect(const struct control *control)
@@ -98,8 +98,9 @@ static struct durability_facts durability_collect(const struct control *control)
     const struct state *state = cluster_state(control->cluster);
     const struct durability_watch *w = &control->failover->durability;
     uint32_t id = servers_source_id(state);
-    uint64_t now = env_now(control->loop), checked_at = failover_checked_at(control->failover),
-             since;
+    struct instant now = env_now(control->loop),
+                   checked_at = failover_checked_at(control->failover);
+    struct wall_time since;
     struct policy policy = state_policy(state);
     struct durability_facts f = {.is_enabled = policy.relaxes_source,
                                  .is_supported = durability_recovers_from_log(control),
@@ -112,7 +113,7 @@ static struct durability_facts durability_collect(const struct control *control)
     }
     monitor_get_report(control->monitor, &report);
     f.is_changing = source_change_unfinished(state) ||
-                    (id == w->held_server && now < w->held_until) ||
+                    (id == w->held_server && time_lt(now, w->held_until)) ||
                     failover_leave_state(control->failover, id) == LEAVE_RUNNING;
     f.is_open = servers_role(state, id) == SERVER_SOURCE && servers_get(state, id).checked_start &&
                 !report.checks->read_only;
@@ -126,14 +127,14 @@ static struct durability_facts durability_collect(const struct control *control)
     f.standby = durability_best_standby(state);
     f.has_unknown_checks = durability_find_failed(state, CHECK_reachable, &failed) ||
                            failover_checks_fail(control->failover);
-    f.is_rechecked = !w->disturbed_at || checked_at > w->disturbed_at;
-    f.leading_s = durability_seconds_since(control, 0);
-    f.unready_s = durability_seconds_since(control, w->ready_at);
+    f.is_rechecked = !time_is_set(w->disturbed_at) || time_gt(checked_at, w->disturbed_at);
+    f.leading_for = durability_since(control, INSTANT_NONE);
+    f.unready_for = durability_since(control, w->ready_at);
     bool has_gate = servers_has_gate(state, id) &&
                     !durability_find_failed(state, CHECK_gate, &failed);
-    f.unguarded_s = has_gate ? durability_seconds_since(control, w->guarded_at) : UINT64_MAX;
-    f.unchecked_s = durability_seconds_since(control, checked_at);
-    f.calm_s = (now - w->disturbed_at) / ENV_S;
+    f.unguarded_for = has_gate ? durability_since(control, w->guarded_at) : DURATION_MAX;
+    f.unchecked_for = durability_since(control, checked_at);
+    f.calm_for = duration_whole_s(time_diff(now, w->disturbed_at));
     return f;
 }
 
@@ -148,12 +149,12 @@ static enum sync_reason durability_decide(const struct control *control)
 void durability_tend(struct control *control)
 {
     struct durability_watch *w = &control->failover->durability;
-    uint64_t now = env_now(control->loop);
+    struct instant now = env_now(control->loop);
     struct durability_facts f = durability_collect(control);
     enum sync_reason reason = decide_durability(&f);
     if (!cluster_leading(control->cluster)) {
         w->followed_at = w->obeyed_at = now;
-        w->disturbed_at = f.state == SYNC_RELAXED ? 0 : now;
+        w->disturbed_at = f.state == SYNC_RELAXED ? INSTANT_NONE : now;
         w->reason = SYNCS_BY_SETTING;
         return;
     }
@@ -162,7 +163,7 @@ void durability_tend(struct control *control)
                 reason ? "has to sync: " : "may stop syncing", SYNC_REASON_TEXTS[reason]);
         if (reason == SYNCS_SETTLING || w->reason == SYNCS_BY_SETTING) {
             failover_ask_check(control->failover);
-            w->next_scan_at = 0;
+            w->next_scan_at = INSTANT_NONE;
         }
     }
     w->reason = reason;
@@ -228,14 +229,15 @@ void sql_show_durability(struct sql_call *call)
     const struct control *control = call->control;
     const struct state *state = cluster_state(control->cluster);
     struct durability_report report = durability_get_report(control);
-    bool is_checked = failover_checked_at(control->failover) >
-                      control->failover->durability.disabled_at;
+    bool is_checked = time_gt(failover_checked_at(control->failover),
+                              control->failover->durability.disabled_at);
     bool is_checking = !is_checked && durability_decide(control) >= SYNCS_NO_RECOVERY;
     struct table *table = table_for(ANSWER_DURABILITY);
     TABLE_ROW(table, setting_text(state, SETTING_ID_durability), SYNC_STATE_NAMES[report.state],
               report.way_back, is_checking ? "yes" : "no",
               is_checked ? durability_recovery_fault(state).text : "",
-              env_now(control->loop) >= control->failover->durability.next_scan_at ? "yes" : "no");
+              time_ge(env_now(control->loop), control->failover->durability.next_scan_at) ? "yes"
+                                                                                          : "no");
     reply_rows(call->reply, table);
 }
 
@@ -248,7 +250,7 @@ static bool durability_build_hold(struct control *control, const void *, struct 
     struct durability_watch *w = &control->failover->durability;
     struct table *table = table_for(ANSWER_HOLD);
     w->held_server = servers_source_id(state);
-    w->held_until = env_now(control->loop) + HOLD_S * ENV_S;
+    w->held_until = env_after(control->loop, HOLD_TIME);
     TABLE_ROW(table, SYNC_STATE_NAMES[servers_durability(state, w->held_server).state]);
     reply_rows(reply, table);
     return false;
@@ -263,8 +265,8 @@ void sql_alter_durability(struct sql_call *call)
         }
     } else if (sql_need_word(call, "SCANNED") && sql_read_number(call, &ms) &&
                sql_expect_end(call)) {
-        call->control->failover->durability.next_scan_at = env_now(call->control->loop) +
-                                                           ms * SCAN_PAUSES * ENV_MS;
+        call->control->failover->durability.next_scan_at =
+            env_after(call->control->loop, MILLISECONDS(ms * SCAN_PAUSES));
         reply_ok(call->reply);
     }
 }

@@ -2,14 +2,16 @@
 #ifndef HOLDFAST_NODE_FAILOVER_DURABILITY_H
 #define HOLDFAST_NODE_FAILOVER_DURABILITY_H
 
+#include "protocol/base/time.h"
 #include "protocol/policy/durability.h"
 
 struct control;
 
 struct durability_report {
     enum sync_state state; /* of the source */
-    uint64_t obeyed_at;    /* when it was last not relaxed against the decision, ns of the loop */
-    const char *way_back;  /* "recovery" or "rebuild"; "" with durability=server */
+    /* when it was last not relaxed against the decision */
+    struct instant obeyed_at;
+    const char *way_back; /* "recovery" or "rebuild"; "" with durability=server */
     char reason[700]; /* why the source has to sync despite durability=cluster, or is still relaxed
                        */
 };

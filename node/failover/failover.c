@@ -18,13 +18,16 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int TICK_MS = 500;
-constexpr int HURRIED_TICK_MS = 20; /* while the source may have just died */
-constexpr int REPORT_AGE_MAX_S = 3; /* a member's report that is older than this is ignored */
-constexpr int SHOWN_LAG_S = 3;
-constexpr int PAUSE_RETRY_S = 5; /* between two attempts to end an expired pause */
+constexpr struct duration TICK_TIME = MILLISECONDS(500);
+/* while the source may have just died */
+constexpr struct duration HURRIED_TICK_TIME = MILLISECONDS(20);
+/* a member's report that is older than this is ignored */
+constexpr struct duration REPORT_AGE_MAX = SECONDS(3);
+constexpr struct duration SHOWN_LAG = SECONDS(3);
+/* between two attempts to end an expired pause */
+constexpr struct duration PAUSE_RETRY_TIME = SECONDS(5);
 /* the gate holds a crashed source back for this long, for a failover */
-constexpr int IMMINENT_S = 3;
+constexpr struct duration IMMINENT_TIME = SECONDS(3);
 
 bool failover_is_automatic(const struct failover *f)
 {
@@ -35,12 +38,13 @@ bool failover_is_automatic(const struct failover *f)
 size_t failover_count_recent(const struct failover *f, const char *cause)
 {
     const struct state *state = failover_state(f);
-    uint64_t pause = setting_number(state, SETTING_ID_failover_pause) * 1000000;
+    struct duration pause = setting_duration(state, SETTING_ID_failover_pause);
     size_t recent = 0;
     for (size_t i = 0; i < state->n_source_changes; i++) {
         const struct source_change *h = &state->source_changes[i];
         recent += h->kind == SOURCE_CHANGE_AUTO && source_change_is_final(h) &&
-                  env_wall(f->loop) < h->since + pause && (!cause || !strcmp(h->cause, cause));
+                  time_lt(env_wall(f->loop), time_add(h->since, pause)) &&
+                  (!cause || !strcmp(h->cause, cause));
     }
     return recent;
 }
@@ -74,7 +78,7 @@ void failover_get_voters(const struct failover *f, struct voters *voters)
     for (size_t i = 0; i < n; i++) {
         const struct cluster_member_info *m = &voters->infos[i];
         voters->all += m->role == CLUSTER_VOTER;
-        if (m->role == CLUSTER_VOTER && m->up && m->reported && m->age < REPORT_AGE_MAX_S * ENV_S) {
+        if (m->role == CLUSTER_VOTER && m->up && m->reported && time_lt(m->age, REPORT_AGE_MAX)) {
             voters->storing += !quorum_disk_hangs(m);
             memmove(&voters->infos[voters->n++], m, sizeof *m);
         }
@@ -220,8 +224,9 @@ struct failover_obstacle failover_unready(struct failover *f)
 /* A new wait, or a new leader, begins with a fresh record. */
 static struct recovery failover_recovery(const struct failover *f)
 {
-    uint64_t until = failover_source(f).recovery_until, term = cluster_term(f->cluster);
-    return f->recovery.until == until && f->recovery.term == term
+    struct wall_time until = failover_source(f).recovery_until;
+    uint64_t term = cluster_term(f->cluster);
+    return time_eq(f->recovery.until, until) && f->recovery.term == term
                ? f->recovery
                : (struct recovery){until, term, failover_source(f).starts, env_now(f->loop)};
 }
@@ -235,11 +240,12 @@ void failover_hear_guard(struct failover *f)
 bool failover_awaits_recovery(const struct failover *f)
 {
     /* the guard asks twice a second once the server has opened its data */
-    constexpr int GUARD_SILENT_S = 15;
+    constexpr struct duration GUARD_SILENT_TIME = SECONDS(15);
     constexpr int RESTARTS_MAX = 1; /* within one wait; more are a crash loop */
     struct recovery r = failover_recovery(f);
-    return env_wall(f->loop) < r.until && !servers_source_is_unrecovered(failover_state(f)) &&
-           env_now(f->loop) - r.heard_at < GUARD_SILENT_S * ENV_S &&
+    return time_lt(env_wall(f->loop), r.until) &&
+           !servers_source_is_unrecovered(failover_state(f)) &&
+           time_lt(env_since(f->loop, r.heard_at), GUARD_SILENT_TIME) &&
            failover_source(f).starts - r.starts <= RESTARTS_MAX;
 }
 
@@ -247,7 +253,9 @@ static bool failover_is_necessary(struct failover *f)
 {
     bool necessary = cluster_leading(f->cluster) && source_is_lost(f) &&
                      !failover_awaits_recovery(f) && !failover_obstacle(f).text;
-    f->due_since = !necessary ? 0 : f->due_since ? f->due_since : env_now(f->loop);
+    f->due_since = !necessary                  ? INSTANT_NONE
+                   : time_is_set(f->due_since) ? f->due_since
+                                               : env_now(f->loop);
     return necessary;
 }
 
@@ -259,7 +267,7 @@ bool failover_is_due(struct failover *f)
 bool failover_is_imminent(struct failover *f)
 {
     return failover_is_necessary(f) && !f->refusal[0] &&
-           env_now(f->loop) - f->due_since < IMMINENT_S * ENV_S;
+           time_lt(env_since(f->loop, f->due_since), IMMINENT_TIME);
 }
 
 /* ---- the report ---- */
@@ -329,9 +337,9 @@ static void report_on_living_source(struct failover *f, struct failover_report *
             best.server->address);
     } else {
         report->state = FAILOVER_READY;
-        if (best.lag_s >= SHOWN_LAG_S) {
+        if (time_ge(best.lag, SHOWN_LAG)) {
             snprintf(report->reason, sizeof report->reason,
-                     "expect a delay of about %" PRIu64 " s, because %s lags", best.lag_s,
+                     "expect a delay of about %" PRIu64 " s, because %s lags", duration_s(best.lag),
                      best.server->address);
         }
     }
@@ -340,9 +348,9 @@ static void report_on_living_source(struct failover *f, struct failover_report *
 static void report_on_pause(const struct failover *f, uint64_t until,
                             struct failover_report *report)
 {
-    uint64_t now = env_wall(f->loop) / 1000000;
+    uint64_t now = wall_time_s(env_wall(f->loop));
     char time[SQL_TIME_SIZE];
-    sql_time_text(until * 1000000, time);
+    sql_time_text(wall_time_from_s(until), time);
     report->state = FAILOVER_PAUSED;
     snprintf(report->reason, sizeof report->reason, "%" PRIu64 " min left, until %s",
              until > now ? (until - now + 59) / 60 : 0, time);
@@ -352,7 +360,7 @@ void failover_get_report(struct failover *f, struct failover_report *report)
 {
     struct decision d = watchdog_decide(f);
     *report = (struct failover_report){
-        .outage = {watchdog_down_ms(f) / 1000, d.cause, d.reason, d.remedy, d.in_ms},
+        .outage = {duration_s(watchdog_down_time(f)), d.cause, d.reason, d.remedy, d.due_in},
         .drill = f->drill_state,
         .drill_result = f->drill_result,
         .hold = switchovers_hold_state(f)};
@@ -406,14 +414,15 @@ void failover_log_decision(void *failover)
 }
 
 /* The other voters fall silent within a moment of this node, so the leader asks them often. */
-static uint64_t failover_next_tick(const struct failover *f)
+static struct duration failover_next_tick(const struct failover *f)
 {
-    uint64_t remaining = silence_is_watched(f) ? silence_remaining(f) : UINT64_MAX;
-    if (remaining) {
-        return remaining < TICK_MS * ENV_MS ? remaining + ENV_MS : TICK_MS * ENV_MS;
+    struct duration remaining = silence_is_watched(f) ? silence_remaining(f) : DURATION_MAX;
+    if (time_is_set(remaining)) {
+        return time_lt(remaining, TICK_TIME) ? time_add(remaining, MILLISECONDS(1)) : TICK_TIME;
     }
-    bool is_fresh = f->due_since && env_now(f->loop) - f->due_since < ENV_S;
-    return (is_fresh ? HURRIED_TICK_MS : TICK_MS) * ENV_MS;
+    bool is_fresh = time_is_set(f->due_since) &&
+                    time_lt(env_since(f->loop, f->due_since), SECONDS(1));
+    return is_fresh ? HURRIED_TICK_TIME : TICK_TIME;
 }
 
 /* A log entry ends the pause, so that the members agree on it whatever their clocks say. */
@@ -421,11 +430,12 @@ static void failover_end_expired_pause(struct failover *f)
 {
     uint64_t until = setting_number(failover_state(f), SETTING_ID_paused_until);
     LOCAL_BUF(entry, ENTRY_MAX);
-    if (until && env_wall(f->loop) / 1000000 >= until && env_now(f->loop) >= f->end_pause_at) {
+    if (until && wall_time_s(env_wall(f->loop)) >= until &&
+        time_ge(env_now(f->loop), f->end_pause_at)) {
         env_log(f->loop, ENV_INFO, "failover: the pause has expired");
         entry_put_setting(&entry, SETTINGS_TABLE[SETTING_ID_paused_until].name, "");
         cluster_propose(f->cluster, &entry, nullptr, nullptr);
-        f->end_pause_at = env_now(f->loop) + PAUSE_RETRY_S * ENV_S;
+        f->end_pause_at = env_after(f->loop, PAUSE_RETRY_TIME);
     }
 }
 
@@ -440,7 +450,7 @@ static void failover_ticked(struct env_timer *timer)
     watchdog_tend(f, &voters);
     fallback_tend(f);
     (void)failover_is_necessary(f); /* notes since when */
-    env_timer_start(timer, hurry ? HURRIED_TICK_MS * ENV_MS : failover_next_tick(f));
+    env_timer_start(timer, hurry ? HURRIED_TICK_TIME : failover_next_tick(f));
     if (!cluster_leading(f->cluster)) {
         return;
     }
@@ -467,7 +477,7 @@ void failover_settings_changed(struct failover *f)
                   state_acknowledging(failover_state(f)) == ACKNOWLEDGE_WHILE_AWAITED;
     if (wanted && !f->ticking) {
         f->watchdog.source_id = 0; /* so it counts from now */
-        env_timer_start(&f->tick, 0);
+        env_timer_start(&f->tick, DURATION_ZERO);
     } else if (!wanted) {
         env_timer_stop(&f->tick);
         source_note_hung(f->source, false);
@@ -484,7 +494,7 @@ void failover_leading(struct failover *f)
     f->refusal[0] = 0;
     job_queue_leading(f);
     if (f->ticking) { /* a failover may be due already */
-        env_timer_start(&f->tick, 0);
+        env_timer_start(&f->tick, DURATION_ZERO);
     }
 }
 

@@ -107,7 +107,7 @@ struct failover_report {
         enum cause cause;
         const char *reason;
         enum remedy remedy;
-        uint64_t remedy_in_ms;
+        struct duration remedy_in;
     } outage;
     enum drill_state drill;
     const char *drill_result; /* the last message of the drill */
@@ -141,7 +141,7 @@ struct failed_check;
 bool failover_find_profile_fault(const struct state *state, struct failed_check *failed);
 
 /* When the last successful JOB_CHECK began, by the loop's clock; 0: never. */
-uint64_t failover_checked_at(const struct failover *f);
+struct instant failover_checked_at(const struct failover *f);
 void failover_ask_check(struct failover *f); /* the next one starts without a pause */
 
 /* Do the checks keep failing, or hang? Their stored results may be stale then. */
@@ -156,7 +156,7 @@ bool failover_runner_is_gone(const struct failover *f);
 
 struct switchover_request {
     char to[MEMBER_ADDRESS_SIZE];         /* "": to the best candidate */
-    unsigned wait_s;                      /* 0: the default */
+    struct duration wait;                 /* 0: the default */
     bool kills, is_confirmed, is_dry_run; /* the options --kill, --yes and --dry-run */
 };
 

@@ -10,22 +10,21 @@
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
-/* Times are in ns of the loop's clock, and say when
- * something was last true. */
+/* The times say when something was last true. */
 struct durability_watch {
     enum sync_reason reason; /* at the last durability_tend */
-    uint64_t followed_at, disabled_at, ready_at, guarded_at;
-    uint64_t
-        disturbed_at;    /* 0: this leader has found the source relaxed, and has had no objection */
-    uint64_t obeyed_at;  /* the source was not relaxed against the decision */
-    uint64_t held_until; /* see ALTER DURABILITY HOLD */
+    struct instant followed_at, disabled_at, ready_at, guarded_at;
+    /* 0: this leader has found the source relaxed, and has had no objection */
+    struct instant disturbed_at;
+    struct instant obeyed_at;  /* the source was not relaxed against the decision */
+    struct instant held_until; /* see ALTER DURABILITY HOLD */
     uint32_t held_server;
-    uint64_t next_scan_at;
+    struct instant next_scan_at;
 };
 
 struct verifier {
-    uint64_t calm_since; /* ns; 0: nothing may be verified now */
-    uint64_t look_at;
+    struct instant calm_since; /* 0: nothing may be verified now */
+    struct instant look_at;
     struct verifier_replica {
         uint32_t server_id;
         bool has_failed; /* the job has reported that, and goes on with the others */
@@ -36,24 +35,25 @@ struct verifier {
 struct watchdog {
     struct gtid_set *executed; /* the cluster's, at the last tick */
     uint32_t source_id;
-    uint64_t progress_at;   /* of the last acknowledged commit, or else of the last source change */
-    uint64_t close_commits; /* in a row up to that one, each only a moment after the last */
-    uint64_t well_at;       /* when writes were last up, or no commit was due */
-    uint64_t calm_at;       /* the same, or when commits waited for a reason that is no stall */
+    /* of the last acknowledged commit, or else of the last source change */
+    struct instant progress_at;
+    uint64_t close_commits;  /* in a row up to that one, each only a moment after the last */
+    struct instant well_at;  /* when writes were last up, or no commit was due */
+    struct instant calm_at;  /* the same, or when commits waited for a reason that is no stall */
     struct observation seen; /* at the last tick, on the leader */
     enum cause cause;        /* the leader's last finding, from `found_at` */
     bool is_large;           /* it waits for a large commit that has arrived */
     bool is_hung;            /* see source_note_hung */
-    uint64_t found_at;
-    uint64_t guardless_at;          /* see awaits_guards in struct decision; 0: never */
-    uint64_t up_at;                 /* the last tick at which nothing said that writes were down */
-    uint64_t down_at;               /* the last tick at which status said that they were */
-    uint64_t confirmed_at;          /* since when this leader has found a stall; 0: it does not */
-    uint64_t link_read;             /* source_status.read when the link last counted as busy */
-    uint64_t busy_at;               /* the time of that */
-    uint64_t large_until;           /* as in source_status, but from the last leader */
-    uint64_t spent;                 /* see struct cluster_watch */
-    uint64_t aside_at, transfer_at; /* of the last handover, and of the earliest next one */
+    struct instant found_at;
+    struct instant guardless_at; /* see awaits_guards in struct decision; 0: never */
+    struct instant up_at;        /* the last tick at which nothing said that writes were down */
+    struct instant down_at;      /* the last tick at which status said that they were */
+    struct instant confirmed_at; /* since when this leader has found a stall; 0: it does not */
+    uint64_t link_read;          /* source_status.read when the link last counted as busy */
+    struct instant busy_at;      /* the time of that */
+    struct instant large_until;  /* as in source_status, but from the last leader */
+    uint64_t spent;              /* see struct cluster_watch */
+    struct instant aside_at, transfer_at; /* of the last handover, and of the earliest next one */
 };
 
 struct reach {
@@ -62,11 +62,11 @@ struct reach {
      * that answer: no check runs while the source stalls, and the failover inspects them anew. */
     uint64_t tried;
     struct blind_voter {
-        uint64_t id, missed, since;
+        uint64_t id, missed;
+        struct instant since;
     } blind[CLUSTER_MEMBERS_MAX];
 };
 
-/* All times are ns of the loop's clock, unless a comment says otherwise. */
 struct failover {
     struct control *control;
     struct env *loop;
@@ -80,38 +80,41 @@ struct failover {
     struct ping {
         struct failover *failover;
         struct client *client;
-        uint64_t asked_at;
+        struct instant asked_at;
         bool is_logged_in;
     } pings[2];
     /* The first tests whether the source answers. The second was slow to answer, and is kept until
      * the first has logged in: a source at max_connections admits no new one. */
     struct ping *ping, *spare;
     struct env_addr address;
-    uint64_t heard_at, opened_at; /* when the source last answered, and when `ping` was opened */
-    uint64_t link_counts_from;    /* what the link heard before may be from another server */
-    bool was_changing;            /* a source change decided where the link connects */
-    uint64_t closed_at;           /* when the source closed our connection; 0: it has not */
-    bool refused;                 /* it has refused the last attempt to connect */
+    /* when the source last answered, and when `ping` was opened */
+    struct instant heard_at, opened_at;
+    struct instant link_counts_from; /* what the link heard before may be from another server */
+    bool was_changing;               /* a source change decided where the link connects */
+    struct instant closed_at;        /* when the source closed our connection; 0: it has not */
+    bool refused;                    /* it has refused the last attempt to connect */
 
-    uint64_t answered_at;     /* when a query of the ping last returned */
-    uint64_t renewed_at;      /* see watchdog_renew */
-    uint64_t leader_heard_at; /* when the source last answered the previous leader */
-    struct committed_end {    /* MariaDB: the end of the last commit that it has confirmed */
+    struct instant answered_at;     /* when a query of the ping last returned */
+    struct instant renewed_at;      /* see watchdog_renew */
+    struct instant leader_heard_at; /* when the source last answered the previous leader */
+    struct committed_end {          /* MariaDB: the end of the last commit that it has confirmed */
         char file[FILE_NAME_SIZE];
         uint64_t offset;
-        uint64_t asked_at; /* 0: the end is unknown */
+        struct instant asked_at; /* 0: the end is unknown */
         /* its counters of commits that wait, that have stopped waiting, and that got no ACK */
         uint64_t waiting, confirmed, no_tx;
         uint64_t first_confirmed; /* in the first answer after the last acknowledged commit */
     } committed_end;
-    uint64_t decision_asked_at; /* when the runner first asked for the step "final"; 0: not yet */
+    /* when the runner first asked for the step "final"; 0: not yet */
+    struct instant decision_asked_at;
 
     struct watchdog watchdog; /* watchdog.c */
     struct reach reach;       /* reach.c */
 
     /* fence.c */
     bool proposing;
-    uint64_t index, index_at; /* the last entry that was applied, and when */
+    uint64_t index; /* the last entry that was applied */
+    struct instant index_at;
     /* when the source was last seen to wait for our ACKs, seconds since 1970 */
     uint64_t fence_seen;
 
@@ -126,43 +129,45 @@ struct failover {
     uint32_t released; /* see failover_released */
 
     /* failover.c */
-    struct recovery {                 /* the wait for a source that its gate has let start */
-        uint64_t until, term, starts; /* recovery_until, the term and the starts when it began */
-        uint64_t heard_at;            /* see failover_hear_guard */
+    struct recovery {            /* the wait for a source that its gate has let start */
+        struct wall_time until;  /* recovery_until when it began */
+        uint64_t term, starts;   /* likewise */
+        struct instant heard_at; /* see failover_hear_guard */
     } recovery;
-    uint64_t due_since;    /* since when this node finds a failover necessary and allowed; 0: not */
-    uint64_t end_pause_at; /* the end of an expired pause is not proposed again before this */
-    char refusal[800];     /* why the last JOB_FAILOVER failed */
+    /* since when this node finds a failover necessary and allowed; 0: not */
+    struct instant due_since;
+    struct instant end_pause_at; /* the end of an expired pause is not proposed again before this */
+    char refusal[800];           /* why the last JOB_FAILOVER failed */
     char obstacle[800], logged[900];
 
     /* job_queue.c */
     struct lane {
         enum failover_job running;
-        uint64_t began_at, next_at; /* no job starts before next_at */
-        uint64_t began_change;      /* the newest source change at began_at */
-        uint32_t server_id;         /* of the last JOB_REJOIN; 0 in the other lanes */
-        uint64_t began_starts;      /* the starts of the job's server at began_at */
+        struct instant began_at, next_at; /* no job starts before next_at */
+        uint64_t began_change;            /* the newest source change at began_at */
+        uint32_t server_id;               /* of the last JOB_REJOIN; 0 in the other lanes */
+        uint64_t began_starts;            /* the starts of the job's server at began_at */
     } lanes[JOB_LANES];
     struct job_lease { /* of the job in LANE_SOURCE */
-        uint64_t renewed_at;
+        struct instant renewed_at;
         uint64_t change; /* the newest source change at that time, and its step */
         enum source_change_step step;
         unsigned expiries;  /* in a row; each doubles the next lease */
         const char *ending; /* why the job has been killed; NULL: it has not */
     } lease;
     uint32_t last_rejoin_id; /* the server whose rejoin was started last, in any lane */
-    uint64_t
-        runner_at; /* when the source change's runner last gave a sign of life; 0: it gave up */
+    /* when the source change's runner last gave a sign of life; 0: it gave up */
+    struct instant runner_at;
     /* source_status.since_wall when JOB_REOPEN was last started. A different value means that the
      * link has reconnected, so the source may have restarted. */
-    uint64_t link_seen;
-    bool wants_handover;      /* a failover has failed, and the watchdog has not seen that yet */
-    bool failover_has_failed; /* the last job was a JOB_FAILOVER that could not even begin a change
-                               */
-    uint64_t checked_change;  /* the newest source change when JOB_CHECK was last started */
-    uint64_t checked_at;      /* see failover_checked_at */
+    struct wall_time link_seen;
+    bool wants_handover;       /* a failover has failed, and the watchdog has not seen that yet */
+    bool failover_has_failed;  /* the last job was a JOB_FAILOVER that could not even begin a change
+                                */
+    uint64_t checked_change;   /* the newest source change when JOB_CHECK was last started */
+    struct instant checked_at; /* see failover_checked_at */
     bool wants_check;
-    uint64_t switch_at; /* no requested switchover starts before this time */
+    struct instant switch_at; /* no requested switchover starts before this time */
 
     /* switchovers.c */
     enum failover_job wanted_switch;
@@ -170,7 +175,7 @@ struct failover {
     enum drill_state drill_state; /* of the last switchover that an operator has requested */
     char drill_result[512];
     uint32_t leaving; /* the server that `leave_state` is about */
-    uint64_t leaving_since;
+    struct instant leaving_since;
     enum leave_state leave_state;
     uint64_t held_change; /* the last switchover for which the switchover hook has ended */
     enum drill_state hold_state;
@@ -215,11 +220,11 @@ void failover_get_voters(const struct failover *f, struct voters *voters);
 
 /* ---- silence.c ---- */
 
-uint64_t silence_length(const struct failover *f);
+struct duration silence_length(const struct failover *f);
 /* Has the source closed its connection, and does it refuse a new one? */
 bool silence_process_has_ended(const struct failover *f);
 /* The time until failover_is_silent, if the source stays silent. */
-uint64_t silence_remaining(const struct failover *f);
+struct duration silence_remaining(const struct failover *f);
 /* How many times as long as usual a failover has to wait, because of recent ones. */
 unsigned silence_flap_factor(const struct failover *f);
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader);
@@ -245,11 +250,13 @@ struct decision watchdog_decide(const struct failover *f);             /* on the
 bool watchdog_hands_over(const struct failover *f, struct decision d); /* at the next tick */
 /* Says what is missing if there is no recent commit, and no finding either. Otherwise NULL. */
 const char *watchdog_doubt(const struct failover *f);
-uint64_t watchdog_down_ms(const struct failover *f); /* 0: writes are not down, or only just */
+/* 0: writes are not down, or only just */
+struct duration watchdog_down_time(const struct failover *f);
 /* A job would only hang on such a source, and leave its statement behind. */
 static inline bool watchdog_source_hangs(const struct failover *f)
 {
-    return f->watchdog.is_hung || (f->watchdog.cause >= CAUSE_VOLUME && watchdog_down_ms(f));
+    return f->watchdog.is_hung ||
+           (f->watchdog.cause >= CAUSE_VOLUME && time_is_set(watchdog_down_time(f)));
 }
 /* Call it when a failover is about to begin. It tries the source again over a new connection, and
  * returns false while that attempt needs more time, or if the link works again. True: the failover
@@ -270,7 +277,7 @@ bool reach_has_current_candidate(const struct failover *f); /* one that has appl
 struct best_candidate {
     const struct record_server *server; /* NULL: there is no candidate */
     enum { PROOF_UNFIT, PROOF_UNREACHED, PROOF_STUCK, PROOF_READY } proof;
-    uint64_t lag_s;
+    struct duration lag;
 };
 struct best_candidate reach_find_best(const struct failover *f, const struct voters *voters);
 

@@ -12,9 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-constexpr int RENEW_S = 3600; /* the record is written at least this often */
+/* the record is written at least this often */
+constexpr struct duration RENEW_TIME = SECONDS(3600);
 /* and after this long without any entry, as proof that a failover could be stored */
-constexpr int IDLE_S = 5;
+constexpr struct duration IDLE_TIME = SECONDS(5);
 /* seconds; the longest semi-sync timeout that MySQL documents */
 constexpr int NEVER_GIVES_UP = 4294967;
 
@@ -80,7 +81,7 @@ static struct record_fence fence_current(const struct failover *f);
 bool fence_has_recent_entry(const struct failover *f)
 {
     return failover_state(f)->index != f->index ||
-           env_now(f->loop) - f->index_at < 2 * IDLE_S * ENV_S;
+           time_lt(env_since(f->loop, f->index_at), duration_mul(IDLE_TIME, 2));
 }
 
 static void fence_repeat_if_idle(struct failover *f)
@@ -88,7 +89,7 @@ static void fence_repeat_if_idle(struct failover *f)
     if (failover_state(f)->index != f->index) {
         f->index = failover_state(f)->index;
         f->index_at = env_now(f->loop);
-    } else if (env_now(f->loop) - f->index_at >= IDLE_S * ENV_S && !f->proposing &&
+    } else if (time_ge(env_since(f->loop, f->index_at), IDLE_TIME) && !f->proposing &&
                failover_is_automatic(f) && failover_mode(f) == MODE_MANAGED && fence_read(f).era) {
         fence_propose(f, &(struct record){.kind = RECORD_FENCE, .fence = fence_read(f)});
     }
@@ -98,7 +99,7 @@ void fence_renew(struct failover *f)
 {
     const struct state *state = failover_state(f);
     struct record_fence old = fence_read(f), now = {};
-    uint64_t wall_s = env_wall(f->loop) / 1000000;
+    uint64_t wall_s = wall_time_s(env_wall(f->loop));
     struct source_status link;
     struct monitor_report report;
     source_get_status(f->source, &link);
@@ -125,11 +126,11 @@ void fence_renew(struct failover *f)
     }
     /* Use the time when the source last sent something, not the present time: the results of the
      * checks stay valid for some seconds after the source has fallen silent. */
-    f->fence_seen = wall_s - (env_now(f->loop) - link.heard_at) / ENV_S - 1;
+    f->fence_seen = wall_s - duration_s(env_since(f->loop, link.heard_at)) - 1;
     if (old.era == state_era(state)->id && !strcmp(old.cluster, cluster_name(f->cluster)) &&
         old.timeout == now.timeout && !strcmp(old.no_failover, now.no_failover) &&
         !strcmp(old.no_rewind, now.no_rewind) && !strcmp(old.rewind_risk, now.rewind_risk) &&
-        wall_s < old.seen + RENEW_S) {
+        wall_s < old.seen + duration_s(RENEW_TIME)) {
         return;
     }
     now.era = state_era(state)->id;
@@ -149,7 +150,8 @@ static struct record_fence fence_current(const struct failover *f)
     const struct state *state = failover_state(f);
     struct record_fence r = fence_read(f);
     uint32_t source_id = servers_source_id(state);
-    uint64_t give_up_s = setting_number(state, SETTING_ID_give_up_after), checked_era = r.era;
+    struct duration give_up_time = setting_duration(state, SETTING_ID_give_up_after);
+    uint64_t checked_era = r.era;
     bool is_of_source = state_era(state) && r.era == state_era(state)->id;
     /* After a source change that was undone, the same source has a later era. */
     for (size_t i = state->n_source_changes; !is_of_source && i--;) {
@@ -158,9 +160,10 @@ static struct record_fence fence_current(const struct failover *f)
             if (h->to_id != source_id || checked_era > h->end.era) {
                 break;
             }
-            r = (struct record_fence){.era = h->end.era + 1,
-                                      .seen = h->since / 1000000,
-                                      .timeout = give_up_s ? give_up_s : NEVER_GIVES_UP};
+            r = (struct record_fence){
+                .era = h->end.era + 1,
+                .seen = wall_time_s(h->since),
+                .timeout = time_is_set(give_up_time) ? duration_s(give_up_time) : NEVER_GIVES_UP};
             memcpy(r.cluster, h->end.cluster, sizeof r.cluster);
             return r;
         }
@@ -188,7 +191,7 @@ bool fence_was_passed(const struct failover *f)
     const struct era_end *closed = source_change_owns_source(state) && change->end.era
                                        ? &change->end
                                        : source_change_earlier_end(state);
-    if (f->committed_end.asked_at <= f->watchdog.progress_at || !state_file(state) ||
+    if (time_le(f->committed_end.asked_at, f->watchdog.progress_at) || !state_file(state) ||
         servers_source_has_barrier(state)) {
         return false;
     }
@@ -281,7 +284,7 @@ bool failover_holds_all_commits(const struct failover *f)
 {
     struct era_end end;
     failover_judge_end(f, &end);
-    return !end.doubt[0] && env_wall(f->loop) / 1000000 < end.fenced_until;
+    return !end.doubt[0] && wall_time_s(env_wall(f->loop)) < end.fenced_until;
 }
 
 const char *failover_rewind_risk(struct failover *f)

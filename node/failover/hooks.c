@@ -15,17 +15,18 @@
 #include <signal.h>
 #include <stdio.h>
 
-constexpr int RECORD_S = 10; /* for the cluster to record a success, before the call is repeated */
+/* for the cluster to record a success, before the call is repeated */
+constexpr struct duration RECORD_TIME = SECONDS(10);
 
 extern char **environ;
 
 static const struct {
     const char *word; /* the first argument; NULL: there is none */
-    unsigned timeout_s;
+    struct duration timeout;
     const char *success;
-} CALLS[] = {[HOOK_ANNOUNCE] = {nullptr, 30, "announced the new source"},
-             [HOOK_HOLD] = {"hold", 5, "held the clients"},
-             [HOOK_RELEASE] = {"release", 5, "released the clients"}};
+} CALLS[] = {[HOOK_ANNOUNCE] = {nullptr, SECONDS(30), "announced the new source"},
+             [HOOK_HOLD] = {"hold", SECONDS(5), "held the clients"},
+             [HOOK_RELEASE] = {"release", SECONDS(5), "released the clients"}};
 
 static const char *hook_program(const struct hooks *h, const struct hook *hook)
 {
@@ -43,7 +44,7 @@ static void hook_ended(struct hooks *h, struct hook *hook, bool ok)
     LOCAL_BUF(entry, ENTRY_MAX);
     env_log(control->loop, ok ? ENV_INFO : ENV_ERROR, "failover: %s has %s change=%" PRIu64,
             hook_program(h, hook), ok ? CALLS[hook->call].success : "failed", hook->change);
-    hook->again_at = ok ? env_now(control->loop) + RECORD_S * ENV_S : 0;
+    hook->again_at = ok ? env_after(control->loop, RECORD_TIME) : INSTANT_NONE;
     if (ok) {
         job_forget(control->job_health, hook_kind(h, hook), 0);
     } else {
@@ -51,7 +52,7 @@ static void hook_ended(struct hooks *h, struct hook *hook, bool ok)
     }
     if (hook->call == HOOK_HOLD) {
         failover_note_hold(control->failover, hook->change, ok);
-        hook->again_at = UINT64_MAX;
+        hook->again_at = INSTANT_MAX;
     } else if (ok) {
         entry_put_source_change(&entry, &(struct entry_source_change){.verb = SOURCE_CHANGE_TOLD,
                                                                       .with.number = hook->change});
@@ -80,7 +81,7 @@ static void hook_start(struct hooks *h, struct hook *hook, enum hook_call call,
 static void hook_tend(struct hooks *h, struct hook *hook, enum hook_call call,
                       const struct source_change *change)
 {
-    uint64_t now = env_now(h->control->loop);
+    struct instant now = env_now(h->control->loop);
     bool ok, is_new = change && (change->number != hook->change || call != hook->call);
     /* A late `hold` could take effect after the failover hook has released the clients. */
     bool is_obsolete = hook->call == HOOK_HOLD && (!change || is_new);
@@ -91,12 +92,13 @@ static void hook_tend(struct hooks *h, struct hook *hook, enum hook_call call,
             job_forget(health, hook_kind(h, hook), 0);
         }
         if (job_is_due(health, hook_kind(h, hook), 0, is_wanted) &&
-            (is_new || now >= hook->again_at)) {
+            (is_new || time_ge(now, hook->again_at))) {
             hook_start(h, hook, call, change);
         }
     } else if (child_has_ended(&hook->child, &ok)) {
         hook_ended(h, hook, ok);
-    } else if (is_obsolete || now - hook->child.since > CALLS[hook->call].timeout_s * ENV_S) {
+    } else if (is_obsolete ||
+               time_gt(time_diff(now, hook->child.since), CALLS[hook->call].timeout)) {
         child_signal(&hook->child, SIGKILL);
     }
 }

@@ -13,8 +13,8 @@ struct hooks {
     struct hook {
         struct child child;
         enum hook_call { HOOK_ANNOUNCE, HOOK_HOLD, HOOK_RELEASE } call; /* the last one */
-        uint64_t change;   /* the number of the source change for which it was made */
-        uint64_t again_at; /* it is not repeated before this time, ns */
+        uint64_t change;         /* the number of the source change for which it was made */
+        struct instant again_at; /* it is not repeated before this time */
     } failover, switchover;
 };
 

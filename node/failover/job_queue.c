@@ -18,13 +18,14 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int RUNNER_SILENT_S = 5; /* a runner that gives no sign of life for this long is gone */
-constexpr int LEASE_S = 10;
+/* a runner that gives no sign of life for this long is gone */
+constexpr struct duration RUNNER_SILENT_TIME = SECONDS(5);
+constexpr struct duration LEASE_TIME = SECONDS(10);
 constexpr int LEASE_DOUBLINGS = 6;
-constexpr int CHECK_EVERY_S = 5;
-constexpr int REJOIN_EVERY_S = 1; /* while the server is down */
+constexpr struct duration CHECK_EVERY = SECONDS(5);
+constexpr struct duration REJOIN_EVERY = SECONDS(1); /* while the server is down */
 /* after this time, a rejoin no longer keeps the next one waiting */
-constexpr int REJOIN_ALONE_S = 3;
+constexpr struct duration REJOIN_ALONE_TIME = SECONDS(3);
 
 /* A requested switchover has no kind: its result goes to whoever has requested it. */
 static enum job_kind kind_of(enum failover_job job)
@@ -48,12 +49,13 @@ void failover_runner_lives(struct failover *f)
 
 void failover_runner_gives_up(struct failover *f)
 {
-    f->runner_at = 0;
+    f->runner_at = INSTANT_NONE;
 }
 
 bool failover_runner_is_gone(const struct failover *f)
 {
-    return !f->runner_at || env_now(f->loop) - f->runner_at >= RUNNER_SILENT_S * ENV_S;
+    return !time_is_set(f->runner_at) ||
+           time_ge(env_since(f->loop, f->runner_at), RUNNER_SILENT_TIME);
 }
 
 /* ---- which job? ---- */
@@ -62,7 +64,8 @@ static enum reopening choose_reopening(const struct failover *f, const struct so
 {
     const struct state_era *era = state_era(failover_state(f));
     bool has_passed_gate = failover_has_account(f) && failover_source_has_started(f);
-    if (!era || !link->registered || (link->since_wall == f->link_seen && !has_passed_gate)) {
+    if (!era || !link->registered ||
+        (time_eq(link->since_wall, f->link_seen) && !has_passed_gate)) {
         return REOPEN_NOTHING;
     }
     struct dialect dialect = dialect_parse(era->origin.flavour, era->origin.version);
@@ -95,7 +98,7 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
         .runner_is_gone = is_due || failover_runner_is_gone(f),
         .failover_is_due = is_due,
         .reopening = reopening,
-        .requested = env_now(f->loop) < f->switch_at ? JOB_NONE : f->wanted_switch});
+        .requested = time_lt(env_now(f->loop), f->switch_at) ? JOB_NONE : f->wanted_switch});
     if (job == JOB_FAILOVER) {
         failover_log_decision(f);
         if (f->wanted_switch) { /* it must not move the role away from the new source */
@@ -111,10 +114,10 @@ static enum failover_job choose_source_job(struct failover *f, const struct sour
  * its backlog, and the other crashed candidates cannot be promoted until they have rejoined. */
 static bool rejoin_lane_is_next(const struct failover *f, const struct lane *lane)
 {
-    uint64_t now = env_now(f->loop);
+    struct instant now = env_now(f->loop);
     for (const struct lane *other = &f->lanes[LANE_REJOIN]; other < f->lanes + JOB_LANES; other++) {
-        if (other->running ? now - other->began_at < REJOIN_ALONE_S * ENV_S
-                           : other < lane || now < other->next_at) {
+        if (other->running ? time_lt(time_diff(now, other->began_at), REJOIN_ALONE_TIME)
+                           : other < lane || time_lt(now, other->next_at)) {
             return false;
         }
     }
@@ -181,8 +184,8 @@ static bool check_is_urgent(const struct failover *f)
 bool failover_check_is_routine(const struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_CHECK];
-    return lane->next_at && !job_has_failed(f->control->job_health, JOB_KIND_CHECK, 0) &&
-           !check_is_urgent(f);
+    return time_is_set(lane->next_at) &&
+           !job_has_failed(f->control->job_health, JOB_KIND_CHECK, 0) && !check_is_urgent(f);
 }
 
 enum failover_job failover_take_job(struct failover *f, enum job_lane which,
@@ -196,7 +199,7 @@ enum failover_job failover_take_job(struct failover *f, enum job_lane which,
         (which == LANE_SOURCE &&
          (cluster_transferring(f->cluster) || watchdog_hands_over(f, watchdog_decide(f)))) ||
         (which >= LANE_REJOIN && !rejoin_lane_is_next(f, lane)) ||
-        (env_now(f->loop) < lane->next_at && !is_urgent)) {
+        (time_lt(env_now(f->loop), lane->next_at) && !is_urgent)) {
         return JOB_NONE;
     }
     source_get_status(f->source, &link);
@@ -261,7 +264,7 @@ static bool job_makes_progress(struct failover *f)
         return d.is_large || (cluster_leading(f->cluster) && !d.reason &&
                               kind_of(f->lanes[LANE_SOURCE].running) == JOB_KINDS);
     }
-    return cluster_leading(f->cluster) && env_now(f->loop) - f->runner_at < 2 * ENV_S &&
+    return cluster_leading(f->cluster) && time_lt(env_since(f->loop, f->runner_at), SECONDS(2)) &&
            (d.is_large || !d.reason || source_change_switchover(state));
 }
 
@@ -270,7 +273,7 @@ static bool job_makes_progress(struct failover *f)
 static bool lease_is_void(struct failover *f)
 {
     const struct lane *lane = &f->lanes[LANE_SOURCE];
-    return failover_is_due(f) && lane->began_at < f->due_since &&
+    return failover_is_due(f) && time_lt(lane->began_at, f->due_since) &&
            (lane->running != JOB_FAILOVER || job_has_replaced_source(f));
 }
 
@@ -278,7 +281,7 @@ static bool lease_is_void(struct failover *f)
 bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
 {
     struct job_lease *lease = &f->lease;
-    uint64_t now = env_now(f->loop);
+    struct instant now = env_now(f->loop);
     CHECK(f->lanes[which].running);
     if (which != LANE_SOURCE) {
         return !cluster_leading(f->cluster);
@@ -286,7 +289,9 @@ bool failover_job_is_obsolete(struct failover *f, enum job_lane which)
     lease->renewed_at = job_makes_progress(f) ? now : lease->renewed_at;
     if (!lease->ending && lease_is_void(f)) {
         lease->ending = "the source was lost meanwhile";
-    } else if (!lease->ending && now - lease->renewed_at >= LEASE_S * ENV_S << lease->expiries &&
+    } else if (!lease->ending &&
+               time_ge(time_diff(now, lease->renewed_at),
+                       duration_mul(LEASE_TIME, 1ull << lease->expiries)) &&
                !MUTATED(LEASE)) {
         lease->ending = "the attempt has stopped making progress";
         lease->expiries += lease->expiries < LEASE_DOUBLINGS;
@@ -300,7 +305,7 @@ bool job_queue_cannot_reopen(const struct failover *f)
     const struct lane *lane = &f->lanes[LANE_SOURCE];
     return job_has_failed(f->control->job_health, JOB_KIND_REOPEN, 0) ||
            (lane->running == JOB_REOPEN &&
-            env_now(f->loop) - f->lease.renewed_at >= RUNNER_SILENT_S * ENV_S);
+            time_ge(env_since(f->loop, f->lease.renewed_at), RUNNER_SILENT_TIME));
 }
 
 /* ---- the end of a job ---- */
@@ -320,7 +325,7 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
 {
     struct job_health *health = f->control->job_health;
     struct lane *lane = &f->lanes[which];
-    uint64_t now = env_now(f->loop);
+    struct instant now = env_now(f->loop);
     enum failover_job job = lane->running;
     bool is_futile = ok && job_made_no_progress(f, lane);
     CHECK(job != JOB_NONE);
@@ -329,13 +334,12 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         failover_runner_gives_up(f);
     }
     lane->running = JOB_NONE;
-    lane->next_at = now + (job == JOB_CHECK    ? CHECK_EVERY_S
-                           : job == JOB_REJOIN ? REJOIN_EVERY_S
-                                               : 0) *
-                              ENV_S;
+    lane->next_at = time_add(now, job == JOB_CHECK    ? CHECK_EVERY
+                                  : job == JOB_REJOIN ? REJOIN_EVERY
+                                                      : DURATION_ZERO);
     if (kind_of(job) == JOB_KINDS) {
         bool repeats = switchovers_ended(f, ok, newest_change(f) != lane->began_change, result);
-        f->switch_at = now + (repeats ? ENV_S : 0);
+        f->switch_at = time_add(now, repeats ? SECONDS(1) : DURATION_ZERO);
     } else if (is_futile) {
         job_failed(health, kind_of(job), lane->server_id,
                    "the program ends without an error, but its work remains to be done");
@@ -346,8 +350,8 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         job_failed(health, kind_of(job), lane->server_id, result);
     } else {
         text_shorten(f->refusal, sizeof f->refusal, job == JOB_FAILOVER ? result : "");
-        lane->next_at = now + job_failed(health, kind_of(job), 0, result);
-        f->link_seen = 0;
+        lane->next_at = time_add(now, job_failed(health, kind_of(job), 0, result));
+        f->link_seen = WALL_TIME_NONE;
         f->failover_has_failed = job == JOB_FAILOVER && newest_change(f) == lane->began_change;
         f->wants_handover = job == JOB_FAILOVER && !job_has_replaced_source(f);
     }
@@ -360,11 +364,11 @@ void failover_job_ended(struct failover *f, enum job_lane which, bool ok, const 
         }
     }
     if (ok && job != JOB_CHECK) { /* status should show at once what the job has changed */
-        f->lanes[LANE_CHECK].next_at = 0;
+        f->lanes[LANE_CHECK].next_at = INSTANT_NONE;
     }
 }
 
-uint64_t failover_checked_at(const struct failover *f)
+struct instant failover_checked_at(const struct failover *f)
 {
     return f->checked_at;
 }
@@ -383,7 +387,8 @@ bool failover_checks_fail(const struct failover *f)
 void job_queue_leading(struct failover *f)
 {
     f->runner_at = env_now(f->loop);
-    f->link_seen = f->lease.expiries = 0;
+    f->link_seen = WALL_TIME_NONE;
+    f->lease.expiries = 0;
     f->failover_has_failed = f->wants_handover = false;
     for (enum job_kind kind = 0; job_is_of_leader(kind); kind++) {
         job_forget_kind(f->control->job_health, kind);

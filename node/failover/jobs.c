@@ -33,8 +33,10 @@
 #include <string.h>
 #include <unistd.h>
 
-constexpr int LOOK_MS = 100;        /* time between two checks for a new job or an ended child */
-constexpr int HURRIED_LOOK_MS = 10; /* the same, while clients may be waiting for a new source */
+/* time between two checks for a new job or an ended child */
+constexpr struct duration LOOK_TIME = MILLISECONDS(100);
+/* the same, while clients may be waiting for a new source */
+constexpr struct duration HURRIED_LOOK_TIME = MILLISECONDS(10);
 
 static_assert(sizeof(struct command_line){}.words / sizeof(char *) >= VERIFIER_REPLICAS_MAX + 32,
               "a command line must hold its options and all replicas");
@@ -45,7 +47,7 @@ struct jobs {
     struct control *control;
     struct env_timer timer;
     struct child runners[JOB_LANES], replica_watch, verify;
-    uint64_t verify_stopped_at; /* when it got SIGTERM; 0: it has not */
+    struct instant verify_stopped_at; /* when it got SIGTERM; 0: it has not */
     struct archive_children archive;
     uint32_t accounts_sum; /* identifies the accounts that the running children have got */
     struct hooks hooks;
@@ -80,8 +82,8 @@ static bool add_login(struct jobs *j, struct command_line *line,
 static void add_switchover_options(struct command_line *line,
                                    const struct switchover_request *asked, char wait[16])
 {
-    snprintf(wait, 16, "%u", asked->wait_s);
-    command_line_add(line, "--wait", asked->wait_s ? wait : "");
+    snprintf(wait, 16, "%u", (unsigned)duration_s(asked->wait));
+    command_line_add(line, "--wait", time_is_set(asked->wait) ? wait : "");
     const char *const words[] = {asked->kills ? "--kill" : "", asked->is_confirmed ? "--yes" : "",
                                  asked->to};
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -193,7 +195,7 @@ static void tend_runner(struct jobs *j, struct failover *failover, enum job_lane
 /* SIGTERM lets it end its queries on the servers, and store its place. */
 static void stop_verification(struct jobs *j)
 {
-    if (j->verify.pid && !j->verify_stopped_at) {
+    if (j->verify.pid && !time_is_set(j->verify_stopped_at)) {
         j->verify_stopped_at = env_now(j->loop);
         child_signal(&j->verify, SIGTERM);
     }
@@ -243,14 +245,15 @@ static void tend_verification(struct jobs *j)
             verifier_ended(control, false, verify->result);
         }
     } else if (child_has_ended(verify, &ok)) {
-        if (ok && !j->verify_stopped_at) {
+        if (ok && !time_is_set(j->verify_stopped_at)) {
             verifier_log_passes(control);
         }
-        verifier_ended(control, ok || j->verify_stopped_at, verify->result);
-        j->verify_stopped_at = 0;
-    } else if (!j->verify_stopped_at && (is_busy || verifier_must_stop(control))) {
+        verifier_ended(control, ok || time_is_set(j->verify_stopped_at), verify->result);
+        j->verify_stopped_at = INSTANT_NONE;
+    } else if (!time_is_set(j->verify_stopped_at) && (is_busy || verifier_must_stop(control))) {
         stop_verification(j);
-    } else if (j->verify_stopped_at && env_now(j->loop) - j->verify_stopped_at > ENV_S) {
+    } else if (time_is_set(j->verify_stopped_at) &&
+               time_gt(env_since(j->loop, j->verify_stopped_at), SECONDS(1))) {
         child_signal(verify, SIGKILL);
     }
 }
@@ -270,7 +273,7 @@ static void jobs_timer_fired(struct env_timer *timer)
     archive_children_tend(&j->archive, cluster_state(j->control->cluster));
     bool hurry = j->runners[LANE_SOURCE].pid || failover_is_imminent(failover) ||
                  source_change_switchover(cluster_state(j->control->cluster));
-    env_timer_start(timer, (hurry ? HURRIED_LOOK_MS : LOOK_MS) * ENV_MS);
+    env_timer_start(timer, hurry ? HURRIED_LOOK_TIME : LOOK_TIME);
 }
 
 struct jobs *jobs_begin(struct env *loop, const struct config *config, struct control *control)
@@ -288,7 +291,7 @@ struct jobs *jobs_begin(struct env *loop, const struct config *config, struct co
     hooks_begin(&j->hooks, config, control);
     archive_children_begin(&j->archive, loop, config, control->job_health);
     env_timer_open(loop, &j->timer, jobs_timer_fired);
-    env_timer_start(&j->timer, 0);
+    env_timer_start(&j->timer, DURATION_ZERO);
     return j;
 }
 

@@ -8,10 +8,11 @@
 
 #include "node/replicas/roster.h"
 
-constexpr int BLIND_S = 10; /* the nodes notice a change of a server at slightly different times */
-constexpr int BLIND_IN_OUTAGE_S = 3;
+/* the nodes notice a change of a server at slightly different times */
+constexpr struct duration BLIND_TIME = SECONDS(10);
+constexpr struct duration BLIND_IN_OUTAGE_TIME = SECONDS(3);
 /* a candidate that lags and applies nothing for this long may have hung */
-constexpr int STUCK_S = 10;
+constexpr struct duration STUCK_TIME = SECONDS(10);
 
 /* Iterates over the candidates, except the source. Begin with a zeroed struct. */
 struct candidate_walk {
@@ -84,7 +85,7 @@ static void reach_note_blind(struct failover *f, const struct voters *voters)
 const char *failover_missed_candidate(const struct failover *f, uint64_t node_id)
 {
     struct blind_voter blind = reach_find_blind(&f->reach, node_id);
-    bool lasts = f->ticking && env_now(f->loop) - blind.since >= BLIND_S * ENV_S;
+    bool lasts = f->ticking && time_ge(env_since(f->loop, blind.since), BLIND_TIME);
     for (struct candidate_walk c = {}; lasts && next_candidate(f, &c);) {
         if (c.bit & blind.missed) {
             return c.server->address;
@@ -96,8 +97,8 @@ const char *failover_missed_candidate(const struct failover *f, uint64_t node_id
 bool reach_is_blind(const struct failover *f)
 {
     struct blind_voter self = reach_find_blind(&f->reach, cluster_id(f->cluster));
-    uint64_t limit_s = watchdog_down_ms(f) ? BLIND_IN_OUTAGE_S : BLIND_S;
-    return !f->reach.reached && self.missed && env_now(f->loop) - self.since >= limit_s * ENV_S;
+    struct duration limit = time_is_set(watchdog_down_time(f)) ? BLIND_IN_OUTAGE_TIME : BLIND_TIME;
+    return !f->reach.reached && self.missed && time_ge(env_since(f->loop, self.since), limit);
 }
 
 void reach_tend(struct failover *f, const struct voters *voters)
@@ -153,15 +154,17 @@ struct best_candidate reach_find_best(const struct failover *f, const struct vot
     struct best_candidate best = {.proof = PROOF_UNFIT};
     for (struct candidate_walk c = {}; next_candidate(f, &c);) {
         const struct sighting *seen = roster_sighting(f->control, c.server->server_id);
-        struct best_candidate this = {.server = c.server, .lag_s = seen->has_lag ? seen->lag : 0};
+        struct best_candidate this = {.server = c.server,
+                                      .lag = seen->has_lag ? SECONDS(seen->lag) : DURATION_ZERO};
         this.proof = servers_fitness_despite(state, c.server->server_id, CHECK_lag) != FIT_NOW
                          ? PROOF_UNFIT
                      : !(f->reach.reached & c.bit) || !majority_reaches(voters, c.bit)
                          ? PROOF_UNREACHED
-                     : seen->at - seen->advanced_at >= STUCK_S * ENV_S ? PROOF_STUCK
-                                                                       : PROOF_READY;
+                     : time_ge(time_diff(seen->at, seen->advanced_at), STUCK_TIME) ? PROOF_STUCK
+                                                                                   : PROOF_READY;
         if (!best.server || this.proof > best.proof ||
-            (this.proof == best.proof && (this.proof != PROOF_READY || this.lag_s <= best.lag_s))) {
+            (this.proof == best.proof &&
+             (this.proof != PROOF_READY || time_le(this.lag, best.lag)))) {
             best = this;
         }
     }

@@ -26,18 +26,23 @@
 #include <string.h>
 #include <strings.h>
 
-constexpr int ANSWER_S = 10;     /* time limit of the query that tests whether the source answers */
-constexpr int DISK_ANSWER_S = 2; /* a failover waits this long for that answer if writes hang */
-constexpr int WAITING_S = 1; /* no commit was acknowledged for this long before the query changes */
-constexpr int HURRY_S = 2;   /* ping often for this long after the source has closed a connection */
-constexpr int RENEWAL_MS = 150; /* for a source that has come back to answer a new connection */
+/* time limit of the query that tests whether the source answers */
+constexpr struct duration ANSWER_TIME = SECONDS(10);
+/* a failover waits this long for that answer if writes hang */
+constexpr struct duration DISK_ANSWER_TIME = SECONDS(2);
+/* no commit was acknowledged for this long before the query changes */
+constexpr struct duration WAITING_TIME = SECONDS(1);
+/* ping often for this long after the source has closed a connection */
+constexpr struct duration HURRY_TIME = SECONDS(2);
+/* for a source that has come back to answer a new connection */
+constexpr struct duration RENEWAL_TIME = MILLISECONDS(150);
 /* after this many within failover_pause, the next one waits longer */
 constexpr int FLAP_FAILOVERS = 2;
 constexpr int FLAP_FACTOR = 6;
 
-static uint64_t failover_after_ns(const struct failover *f)
+static struct duration failover_after(const struct failover *f)
 {
-    return setting_number(failover_state(f), SETTING_ID_failover_after) * ENV_S;
+    return setting_duration(failover_state(f), SETTING_ID_failover_after);
 }
 
 /* The old source is watched until a source change is decided. If the attempt fails, the next one
@@ -48,29 +53,29 @@ bool silence_is_watched(const struct failover *f)
     return failover_is_automatic(f) && (state->source.running || source_change_owns_source(state));
 }
 
-static uint64_t ping_heard_at(const struct ping *p)
+static struct instant ping_heard_at(const struct ping *p)
 {
-    return p->client ? client_heard_at(p->client) : 0;
+    return p->client ? client_heard_at(p->client) : INSTANT_NONE;
 }
 
 /* When did this node last hear from the source, on any connection? */
-static uint64_t silence_heard_at(const struct failover *f)
+static struct instant silence_heard_at(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    uint64_t at = ping_heard_at(f->ping) > ping_heard_at(f->spare) ? ping_heard_at(f->ping)
-                                                                   : ping_heard_at(f->spare);
-    if (!f->was_changing && link.heard_at > f->link_counts_from && link.heard_at > at) {
+    struct instant at = time_max(ping_heard_at(f->ping), ping_heard_at(f->spare));
+    if (!f->was_changing && time_gt(link.heard_at, f->link_counts_from) &&
+        time_gt(link.heard_at, at)) {
         at = link.heard_at;
     }
-    return at > f->heard_at ? at : f->heard_at;
+    return time_max(at, f->heard_at);
 }
 
 bool silence_process_has_ended(const struct failover *f)
 {
     struct source_status link;
     source_get_status(f->source, &link);
-    return f->closed_at && f->refused && !ping_heard_at(f->ping) &&
+    return time_is_set(f->closed_at) && f->refused && !time_is_set(ping_heard_at(f->ping)) &&
            (f->was_changing || link.phase != SOURCE_STREAMING);
 }
 
@@ -79,17 +84,18 @@ unsigned silence_flap_factor(const struct failover *f)
     return failover_count_recent(f, nullptr) >= FLAP_FAILOVERS ? FLAP_FACTOR : 1;
 }
 
-uint64_t silence_length(const struct failover *f)
+struct duration silence_length(const struct failover *f)
 {
-    return env_now(f->loop) - silence_heard_at(f);
+    return env_since(f->loop, silence_heard_at(f));
 }
 
 /* Servers flap if they stall under their load. A port that refuses connections is not a stall. */
-uint64_t silence_remaining(const struct failover *f)
+struct duration silence_remaining(const struct failover *f)
 {
-    uint64_t limit = (f->refused ? 1 : silence_flap_factor(f)) * failover_after_ns(f);
-    uint64_t length = silence_length(f);
-    return limit > length ? limit - length : 0;
+    struct duration limit = duration_mul(failover_after(f),
+                                         f->refused ? 1 : silence_flap_factor(f));
+    struct duration length = silence_length(f);
+    return time_diff_or_zero(limit, length);
 }
 
 /* Such a source cannot come back unnoticed, because its gate announces each start. */
@@ -106,20 +112,22 @@ bool failover_is_silent(const struct failover *f)
         (f->was_changing && source_change_is_final(source_change_newest(failover_state(f))))) {
         return false;
     }
-    return source_has_to_pass_gate(f) || !silence_remaining(f);
+    return source_has_to_pass_gate(f) || !time_is_set(silence_remaining(f));
 }
 
 void silence_hear_leader(struct failover *f, const struct cluster_member_info *leader)
 {
     /* A hung source answers none of the connections that `speed` is about, but the leader hears it.
      */
-    uint64_t silent = f->watchdog.is_hung ? 0 : leader->speed.silent_ms * ENV_MS;
-    f->leader_heard_at = silent < leader->at ? leader->at - silent : 0;
+    struct duration silent = f->watchdog.is_hung ? DURATION_ZERO
+                                                 : MILLISECONDS(leader->speed.silent_ms);
+    f->leader_heard_at = duration_ns(silent) < instant_ns(leader->at) ? time_sub(leader->at, silent)
+                                                                      : INSTANT_NONE;
 }
 
 void silence_leading(struct failover *f)
 {
-    f->heard_at = f->leader_heard_at > f->heard_at ? f->leader_heard_at : f->heard_at;
+    f->heard_at = time_max(f->leader_heard_at, f->heard_at);
 }
 
 /* ---- commits that the source has released ---- */
@@ -131,7 +139,7 @@ static bool committed_end_matters(const struct failover *f)
     return era && dialect_parse(era->origin.flavour, era->origin.version).has_binlog_snapshot &&
            !failover_source_has_started(f) && !servers_source_has_barrier(failover_state(f)) &&
            (source_change_owns_source(failover_state(f)) ||
-            env_now(f->loop) - f->watchdog.progress_at >= WAITING_S * ENV_S);
+            time_ge(env_since(f->loop, f->watchdog.progress_at), WAITING_TIME));
 }
 
 #define COMMITTED_END_QUERY \
@@ -165,7 +173,7 @@ static void ping_answered(void *owner, int status, const struct result *r)
     end.confirmed = end.no_tx +
                     strtoull(status_value(r, "Rpl_semi_sync_master_yes_tx"), nullptr, 10);
     snprintf(end.file, sizeof end.file, "%s", status_value(r, "Binlog_snapshot_file"));
-    end.first_confirmed = f->committed_end.asked_at > f->watchdog.progress_at
+    end.first_confirmed = time_gt(f->committed_end.asked_at, f->watchdog.progress_at)
                               ? f->committed_end.first_confirmed
                               : end.confirmed;
     f->committed_end = end;
@@ -177,25 +185,25 @@ bool silence_awaits_committed_end(struct failover *f)
     if (!committed_end_matters(f) || failover_is_silent(f) || f->watchdog.is_hung) {
         return false;
     }
-    if (!f->decision_asked_at) {
+    if (!time_is_set(f->decision_asked_at)) {
         f->decision_asked_at = env_now(f->loop);
-        env_timer_start(&f->tick, 0);
+        env_timer_start(&f->tick, DURATION_ZERO);
     }
     /* SHOW STATUS can hang with a write of the binlog, whatever the guard says of the volume. It
      * would answer again before a commit could be written. */
     if ((f->watchdog.cause == CAUSE_VOLUME || f->watchdog.cause == CAUSE_HUNG) &&
-        env_now(f->loop) - f->decision_asked_at >= DISK_ANSWER_S * ENV_S) {
+        time_ge(env_since(f->loop, f->decision_asked_at), DISK_ANSWER_TIME)) {
         return false;
     }
-    return f->committed_end.asked_at < f->decision_asked_at;
+    return time_lt(f->committed_end.asked_at, f->decision_asked_at);
 }
 
 /* ---- the ping ---- */
 
 static void ping_close(struct failover *f, struct ping *p)
 {
-    if (p == f->ping && ping_heard_at(p)) {
-        f->closed_at = 0;
+    if (p == f->ping && time_is_set(ping_heard_at(p))) {
+        f->closed_at = INSTANT_NONE;
         f->refused = false;
     }
     f->heard_at = silence_heard_at(f);
@@ -215,11 +223,11 @@ static void ping_logged_in(void *owner)
     struct ping *p = owner;
     struct failover *f = p->failover;
     p->is_logged_in = true;
-    f->closed_at = 0;
+    f->closed_at = INSTANT_NONE;
     f->refused = false;
     ping_close(f, f->spare);
     /* A session that is abandoned during a network cut must not stay for a day. */
-    client_query(p->client, "SET SESSION wait_timeout = 60", ANSWER_S * ENV_S, ping_answered);
+    client_query(p->client, "SET SESSION wait_timeout = 60", ANSWER_TIME, ping_answered);
 }
 
 static void ping_failed(void *owner, uint16_t code, const char *why)
@@ -227,7 +235,7 @@ static void ping_failed(void *owner, uint16_t code, const char *why)
     struct ping *p = owner;
     struct failover *f = p->failover;
     int end = client_stream_error(p->client);
-    bool closed = ping_heard_at(p) && end && end != E_TIMEOUT;
+    bool closed = time_is_set(ping_heard_at(p)) && end && end != E_TIMEOUT;
     (void)code, (void)why; /* the link to the source reports the same error */
     if (p == f->spare) {
         ping_close(f, p);
@@ -242,7 +250,7 @@ static void ping_failed(void *owner, uint16_t code, const char *why)
         f->closed_at = env_now(f->loop);
     }
     if (f->ticking && closed) {
-        env_timer_start(&f->tick, 10 * ENV_MS); /* the dying process closes its port, too */
+        env_timer_start(&f->tick, MILLISECONDS(10)); /* the dying process closes its port, too */
     }
 }
 
@@ -268,21 +276,23 @@ bool silence_renew(struct failover *f)
     if (!failover_is_silent(f) || source_has_to_pass_gate(f)) {
         return true;
     }
-    if (env_now(f->loop) - f->renewed_at >= ENV_S) {
+    if (time_ge(env_since(f->loop, f->renewed_at), SECONDS(1))) {
         f->renewed_at = env_now(f->loop);
         ping_put_aside(f);
         ping_open(f);
     }
-    return env_now(f->loop) - f->renewed_at >= RENEWAL_MS * ENV_MS;
+    return time_ge(env_since(f->loop, f->renewed_at), RENEWAL_TIME);
 }
 
 bool silence_ping(struct failover *f)
 {
-    uint64_t now = env_now(f->loop), quiet_ns = failover_after_ns(f) / 3;
-    bool quiet = now - silence_heard_at(f) >= quiet_ns, old = now - f->opened_at >= quiet_ns;
+    struct instant now = env_now(f->loop);
+    struct duration limit = duration_div(failover_after(f), 3);
+    bool quiet = time_ge(time_diff(now, silence_heard_at(f)), limit),
+         old = time_ge(time_diff(now, f->opened_at), limit);
     struct source_status link;
     source_get_status(f->source, &link);
-    if (link.is_hung && !f->closed_at && !(quiet && cluster_leading(f->cluster))) {
+    if (link.is_hung && !time_is_set(f->closed_at) && !(quiet && cluster_leading(f->cluster))) {
         /* The leader's link hears it, and each ping would stay there. A node that has not tried
          * cannot say that the source is silent. */
         f->heard_at = cluster_leading(f->cluster) ? f->heard_at : now;
@@ -303,11 +313,11 @@ bool silence_ping(struct failover *f)
         p->asked_at = now;
         client_query(p->client,
                      committed_end_matters(f) ? COMMITTED_END_QUERY : "SELECT @@GLOBAL.server_id",
-                     ANSWER_S * ENV_S, ping_answered);
-    } else if (!p->client && (quiet || old || f->closed_at)) {
+                     ANSWER_TIME, ping_answered);
+    } else if (!p->client && (quiet || old || time_is_set(f->closed_at))) {
         ping_open(f);
     }
-    return f->closed_at && now - f->closed_at < HURRY_S * ENV_S;
+    return time_is_set(f->closed_at) && time_lt(time_diff(now, f->closed_at), HURRY_TIME);
 }
 
 void silence_settings_changed(struct failover *f)
@@ -327,17 +337,17 @@ void silence_settings_changed(struct failover *f)
     }
     f->heard_at = silence_heard_at(f);
     f->was_changing = h != nullptr;
-    f->decision_asked_at = h ? f->decision_asked_at : 0;
+    f->decision_asked_at = h ? f->decision_asked_at : INSTANT_NONE;
     if (address.port != f->address.port || strcmp(address.host, f->address.host) != 0) {
         ping_close(f, f->ping);
         ping_close(f, f->spare);
         f->address = address;
         f->heard_at = env_now(f->loop);
-        f->closed_at = f->opened_at = 0;
+        f->closed_at = f->opened_at = INSTANT_NONE;
         f->refused = false;
-        f->committed_end = (struct committed_end){.asked_at = 0};
+        f->committed_end = (struct committed_end){.asked_at = INSTANT_NONE};
         /* Connect at once: only an open connection shows the moment at which the source dies. */
-        env_timer_start(&f->tick, 0);
+        env_timer_start(&f->tick, DURATION_ZERO);
     }
 }
 

@@ -63,12 +63,12 @@ static enum rebuild_verdict sql_judge_rebuild(const struct control *control,
     const struct record_server *other;
     struct failed_check failed;
     char reason[80];
-    uint64_t since;
+    struct wall_time since;
     if (decide_rebuild(&f) == REBUILD_OFF) { /* each guard asks twice a second */
         return REBUILD_OFF;
     }
     for (const struct alarm *a = state->alarms; a < state->alarms + state->n_alarms; a++) {
-        bool is_open = !a->acknowledged || !a->until;
+        bool is_open = !a->acknowledged || !time_is_set(a->until);
         f.has_loss_alarm |= is_open &&
                             (a->kind == ALARM_LOSS_WINDOW || a->kind == ALARM_COMMITS_LOST ||
                              a->kind == ALARM_LOSS_ACCEPTED || a->kind == ALARM_OTHER_CLIENT);
@@ -360,9 +360,9 @@ static bool admit_start(struct control *control, const struct server_change *cha
     /* The wait is not extended. Otherwise a source that crashes at each start would never be
      * replaced. */
     if (role == SERVER_SOURCE && !servers_source_is_unrecovered(state) &&
-        env_wall(control->loop) >= s->recovery_until) {
-        s->recovery_until = env_wall(control->loop) +
-                            setting_number(state, SETTING_ID_recovery_wait) * 1000000;
+        time_ge(env_wall(control->loop), s->recovery_until)) {
+        s->recovery_until = time_add(env_wall(control->loop),
+                                     setting_duration(state, SETTING_ID_recovery_wait));
     }
     e->events |= EVENT(ON_START);
     if (s->checked_start && restart_is_in_doubt(state, s->server_id)) {
@@ -402,7 +402,7 @@ static bool build_write_alarm(const struct control *control, const struct server
 {
     const struct state *state = cluster_state(control->cluster);
     struct record_server s = servers_get(state, change->with.server_id);
-    uint64_t now = env_wall(control->loop);
+    struct wall_time now = env_wall(control->loop);
     struct entry_alarm e = {.verb = ALARM_BEGIN,
                             .alarm = {.kind = ALARM_LOCAL_WRITE, .since = now, .until = now}};
     struct gtid gtid;
@@ -508,7 +508,7 @@ static bool build_server(struct control *control, const void *what, struct reply
             return reply_fail(reply, ERROR_step_refused, "the server has been restarted meanwhile");
         }
         s->checked_start = change->with.checked_start;
-        s->recovery_until = 0;
+        s->recovery_until = WALL_TIME_NONE;
         e.events = EVENT(ON_CHECKED);
         break;
     case VERB_REJOINED:
@@ -518,7 +518,7 @@ static bool build_server(struct control *control, const void *what, struct reply
     case VERB_CLEAR_MARKS:
         e.events = EVENT(ON_CLEARED);
         s->relaxed = false;
-        s->recovery_until = 0;
+        s->recovery_until = WALL_TIME_NONE;
         s->unfinished &= ~(uint32_t)(UNFINISHED_MOVE | UNFINISHED_BUILD);
         break;
     case VERB_CLEAR_CUTS:

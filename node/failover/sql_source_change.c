@@ -74,10 +74,10 @@ void sql_show_source_changes(struct sql_call *call)
                   h->cut, h->end.era, h->end.server_id, h->end.crc);
         TABLE_6(table, doubt_about_end(call->control->cluster, &h->end), h->end.fenced_until,
                 h->stops_old ? "yes" : "no", h->tables, h->from_id, h->to_id);
-        uint64_t ms;
+        struct duration duration;
         table_text(table, h->cause[0] ? h->cause : nullptr);
-        bool is_known = source_change_down_ms(h, &ms);
-        table_number_if(table, is_known, ms);
+        bool is_known = source_change_downtime(h, &duration);
+        table_number_if(table, is_known, duration_ms(duration));
     }
     reply_rows(call->reply, table);
 }
@@ -298,7 +298,7 @@ void sql_start_switchover(struct sql_call *call)
     if (sql_take_word(call, "WAIT")) {
         sql_read_number(call, &wait_s);
     }
-    request.wait_s = wait_s < UINT32_MAX ? (unsigned)wait_s : UINT32_MAX;
+    request.wait = SECONDS(wait_s < UINT32_MAX ? wait_s : UINT32_MAX);
     request.kills = sql_take_word(call, "KILL");
     request.is_confirmed = sql_take_word(call, "CONFIRMED");
     request.is_dry_run = sql_match(call, "DRY RUN");

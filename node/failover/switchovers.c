@@ -12,7 +12,8 @@
 
 #include <stdio.h>
 
-constexpr int LEAVE_RETRY_S = 45; /* systemd normally allows 90 s for the whole stop */
+/* systemd normally allows 90 s for the whole stop */
+constexpr struct duration LEAVE_RETRY_TIME = SECONDS(45);
 
 bool failover_ask_switchover(struct failover *f, const struct switchover_request *request)
 {
@@ -61,8 +62,9 @@ static bool switchovers_leave_continues(const struct failover *f, bool has_begun
 {
     bool was_for_leave = f->drill_state != DRILL_RUNNING;
     return !(was_for_leave && has_begun_change) && failover_is_automatic(f) &&
-           failover_has_candidates(f) && !failover_is_silent(f) && !watchdog_down_ms(f) &&
-           env_now(f->loop) - f->leaving_since < LEAVE_RETRY_S * ENV_S;
+           failover_has_candidates(f) && !failover_is_silent(f) &&
+           !time_is_set(watchdog_down_time(f)) &&
+           time_lt(env_since(f->loop, f->leaving_since), LEAVE_RETRY_TIME);
 }
 
 bool switchovers_ended(struct failover *f, bool ok, bool has_begun_change, const char *result)

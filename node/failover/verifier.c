@@ -16,8 +16,9 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int SETTLE_S = 60; /* a new source has a cold cache, so routine passes wait this long */
-constexpr int GAP_S = 86400;
+/* a new source has a cold cache, so routine passes wait this long */
+constexpr struct duration SETTLE_TIME = SECONDS(60);
+constexpr struct duration GAP = SECONDS(86400);
 
 static bool verifier_is_on(const struct control *control)
 {
@@ -50,7 +51,7 @@ static enum verify_need verifier_need(const struct control *control, const struc
     return decide_verification(verifications_get(state, s->server_id),
                                &(struct verify_facts){.status = servers_status(state, s->server_id),
                                                       .is_candidate = s->candidate,
-                                                      .now = env_wall(control->loop) / 1000000,
+                                                      .now = wall_time_s(env_wall(control->loop)),
                                                       .interval = interval});
 }
 
@@ -79,27 +80,29 @@ static bool verifier_fill_turn(struct control *control, enum verify_need least, 
 size_t verifier_take(struct control *control, const char *addresses[VERIFIER_REPLICAS_MAX])
 {
     struct verifier *v = &control->failover->verifier;
-    uint64_t now = env_now(control->loop);
+    struct instant now = env_now(control->loop);
     if (!verifier_is_on(control)) {
         job_forget_kind(control->job_health, JOB_KIND_VERIFY);
     }
     if (!verifier_may_run(control)) {
-        v->calm_since = 0;
+        v->calm_since = INSTANT_NONE;
         return 0;
     }
-    v->calm_since = v->calm_since ? v->calm_since : now;
-    if (now < v->look_at) {
+    v->calm_since = time_is_set(v->calm_since) ? v->calm_since : now;
+    if (time_lt(now, v->look_at)) {
         return 0;
     }
-    v->look_at = now + ENV_S;
-    uint64_t calm_s = (now - v->calm_since) / ENV_S,
-             interval = setting_number(cluster_state(control->cluster), SETTING_ID_verify_interval);
-    enum verify_need least = calm_s >= SETTLE_S || calm_s >= interval ? VERIFY_AGAIN
-                                                                      : VERIFY_DIFFERENCES;
+    v->look_at = time_add(now, SECONDS(1));
+    struct duration calm_for = duration_whole_s(time_diff(now, v->calm_since)),
+                    interval = setting_duration(cluster_state(control->cluster),
+                                                SETTING_ID_verify_interval);
+    enum verify_need least = time_ge(calm_for, SETTLE_TIME) || time_ge(calm_for, interval)
+                                 ? VERIFY_AGAIN
+                                 : VERIFY_DIFFERENCES;
     /* Replicas that will soon be due begin with this one, so that the source is read once. That
      * costs even a new source nothing. */
-    if (verifier_fill_turn(control, least, interval, addresses)) {
-        (void)verifier_fill_turn(control, VERIFY_AGAIN, interval / 2, addresses);
+    if (verifier_fill_turn(control, least, duration_s(interval), addresses)) {
+        (void)verifier_fill_turn(control, VERIFY_AGAIN, duration_s(interval) / 2, addresses);
     }
     return v->n;
 }
@@ -173,12 +176,12 @@ static void verifier_find_stall(const struct control *control, const struct reco
                                 const struct verification *v, struct problem_list *list)
 {
     const struct stored_pass *pass = &v->passes[LEADER_FULL];
-    uint64_t now = env_wall(control->loop) / 1000000;
+    uint64_t now = wall_time_s(env_wall(control->loop));
     if (!verifier_is_on(control)) {
         return;
     }
     /* One gap may be due to DDL, and another one to a difference, which has its own problem. */
-    if (v->gap[0] && !v->objects.n && now > v->covered_at + GAP_S &&
+    if (v->gap[0] && !v->objects.n && now > v->covered_at + duration_s(GAP) &&
         !state_policy(cluster_state(control->cluster)).waived.has[CHECK_large_non_innodb]) {
         problem_advise(problem_add(list, PROBLEM_verification_stalled, s->address,
                                    "%s cannot be fully verified: %s", s->address, v->gap),

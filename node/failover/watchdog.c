@@ -25,18 +25,22 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int WAITS_S = 2;  /* a link or a commit that waits this long is not merely under way */
-constexpr int ANSWER_S = 3; /* the same for a statement, for any bytes, and for a finding */
+/* a link or a commit that waits this long is not merely under way */
+constexpr struct duration WAITS_TIME = SECONDS(2);
+/* the same for a statement, for any bytes, and for a finding */
+constexpr struct duration ANSWER_TIME = SECONDS(3);
 constexpr int BUSY_BYTES = 1 << 16; /* a link that has read this much is making progress */
-constexpr int EVIDENCE_S = 15;      /* the count starts again after this long without a finding */
-constexpr int DOUBT_S = 7; /* after this long without a finding, a failover is not called ready */
-constexpr int NOTICED_MS = 1500;
+/* the count starts again after this long without a finding */
+constexpr struct duration EVIDENCE_TIME = SECONDS(15);
+/* after this long without a finding, a failover is not called ready */
+constexpr struct duration DOUBT_TIME = SECONDS(7);
+constexpr struct duration NOTICED_TIME = MILLISECONDS(1500);
 /* for a new link to log in, and to get a transaction or a heartbeat */
-constexpr int RELINK_MS = 700;
+constexpr struct duration RELINK_TIME = MILLISECONDS(700);
 constexpr int STEADY_COMMITS = 3; /* one slow group can arrive in pieces */
-constexpr int TRANSFER_RETRY_S = 5;
+constexpr struct duration TRANSFER_RETRY_TIME = SECONDS(5);
 /* for so long, the lead does not return for speed to a node that gave it up */
-constexpr int ASIDE_S = 3600;
+constexpr struct duration ASIDE_TIME = SECONDS(3600);
 
 /* The members' reports have these numbers, so they must not change. */
 constexpr int REPORTED_LARGE = 8;
@@ -50,9 +54,9 @@ static const uint8_t REPORTED[CAUSES] = {[CAUSE_ENDED] = 6,
 /* The record of a source change stores this cause, and it is found again by the whole text. */
 #define WEAK_VOLUME "a volume of the source was slow or full"
 
-static uint64_t ms_since(const struct failover *f, uint64_t time)
+static struct duration time_since(const struct failover *f, struct instant time)
 {
-    return (env_now(f->loop) - time) / ENV_MS;
+    return duration_whole_ms(env_since(f->loop, time));
 }
 
 static bool watchdog_probes(const struct failover *f)
@@ -75,10 +79,10 @@ static bool error_denies_login(uint16_t code)
 static bool source_answers(const struct failover *f, const struct voters *voters,
                            enum link_state link)
 {
-    bool answers = silence_is_watched(f) ? silence_length(f) < ANSWER_S * ENV_S
+    bool answers = silence_is_watched(f) ? time_lt(silence_length(f), ANSWER_TIME)
                                          : link == LINK_DENIED;
     for (size_t i = 0; i < voters->n; i++) {
-        answers |= voters->infos[i].speed.silent_ms < ANSWER_S * 1000;
+        answers |= voters->infos[i].speed.silent_ms < (int)duration_s(ANSWER_TIME) * 1000;
     }
     return answers && !servers_source_is_unrecovered(failover_state(f));
 }
@@ -104,19 +108,20 @@ static bool awaits_guard(const struct failover *f)
 static enum link_state link_state(struct failover *f, const struct source_status *link)
 {
     struct watchdog *w = &f->watchdog;
-    uint64_t phase_ns = (env_wall(f->loop) - link->since_wall) * 1000;
-    bool is_silent = env_now(f->loop) - link->heard_at >= WAITS_S * ENV_S &&
-                     phase_ns >= WAITS_S * ENV_S;
+    struct duration in_phase = time_diff(env_wall(f->loop), link->since_wall);
+    bool is_silent = time_ge(env_since(f->loop, link->heard_at), WAITS_TIME) &&
+                     time_ge(in_phase, WAITS_TIME);
     w->link_read = link->read < w->link_read ? 0 : w->link_read;
     /* A link that fails again and again reads the same bytes each time. */
     if (link->read - w->link_read >= BUSY_BYTES &&
-        (!link->error[0] || phase_ns >= ANSWER_S * ENV_S)) {
+        (!link->error[0] || time_ge(in_phase, ANSWER_TIME))) {
         w->link_read = link->read;
         w->busy_at = env_now(f->loop);
     }
     /* Arriving bytes are no progress while the source's guard is missing: MySQL still writes new
      * transactions to its binlog, but the barrier holds all their commits. */
-    if (w->busy_at > w->progress_at && ms_since(f, w->busy_at) < NOTICED_MS && !awaits_guard(f)) {
+    if (time_gt(w->busy_at, w->progress_at) && time_lt(time_since(f, w->busy_at), NOTICED_TIME) &&
+        !awaits_guard(f)) {
         return LINK_BUSY;
     }
     if (link->error[0]) {
@@ -130,9 +135,10 @@ static bool lacks_all_guards(const struct failover *f)
     return awaits_guard(f) && !reach_hears_guard(f);
 }
 
-static uint64_t guarded_ms(const struct failover *f)
+static struct duration guarded_for(const struct failover *f)
 {
-    return f->watchdog.guardless_at ? ms_since(f, f->watchdog.guardless_at) : UINT64_MAX;
+    return time_is_set(f->watchdog.guardless_at) ? time_since(f, f->watchdog.guardless_at)
+                                                 : DURATION_MAX;
 }
 
 /* This node has to hear the source, and the ping has to hang too: its answer is small, so it gets
@@ -142,9 +148,10 @@ static bool statements_hang(const struct failover *f, const struct monitor_repor
                             enum link_state link)
 {
     bool is_heard = link == LINK_IDLE ||
-                    (silence_is_watched(f) && silence_length(f) < ANSWER_S * ENV_S);
-    return is_heard && monitor->sessions.unanswered_s >= ANSWER_S && monitor->unseen_s > ANSWER_S &&
-           ms_since(f, f->answered_at) >= ANSWER_S * 1000 &&
+                    (silence_is_watched(f) && time_lt(silence_length(f), ANSWER_TIME));
+    return is_heard && time_ge(monitor->sessions.unanswered_for, ANSWER_TIME) &&
+           time_gt(monitor->unseen_for, ANSWER_TIME) &&
+           time_ge(time_since(f, f->answered_at), ANSWER_TIME) &&
            !servers_source_has_thread_pool(failover_state(f));
 }
 
@@ -157,32 +164,31 @@ static void observe_source(struct failover *f, const struct voters *voters,
     struct source_status link;
     source_get_status(f->source, &link);
     /* The process list also shows the probe of an earlier leader, or that ours has been lost. */
-    uint64_t commit_s = sessions->is_known ? sessions->probe_commit_s
-                                           : monitor->proof.commit_ms / 1000;
+    struct duration commit_time = sessions->is_known ? sessions->probe_commit_time
+                                                     : duration_whole_s(monitor->proof.commit_time);
     o->can_store = o->has_new_commit || (voters->storing > voters->all / 2 &&
-                                         link.stalled < ENV_S && !link.waits_for_room);
+                                         time_lt(link.stalled, SECONDS(1)) && !link.waits_for_room);
     o->link = link_state(f, &link);
     o->answers = o->has_new_commit || source_answers(f, voters, o->link);
     o->expects_commits = failover_mode(f) != MODE_COPY && state->source.running &&
                          !(monitor->checks->logs_nothing && o->answers);
-    o->probe_ms = commit_s * 1000 > monitor->proof.latency_ms ? commit_s * 1000
-                                                              : monitor->proof.latency_ms;
-    o->client_quiet_ms = ms_since(f, link.data_at) > o->quiet_ms ? ms_since(f, link.data_at)
-                                                                 : o->quiet_ms;
+    o->probe_time = time_max(commit_time, monitor->proof.latency);
+    o->client_quiet_for = time_max(time_since(f, link.data_at), o->quiet_for);
     o->is_steady = f->watchdog.close_commits >= STEADY_COMMITS ||
-                   (monitor->proof.has_proof && monitor->proof.age_s <= ANSWER_S);
+                   (monitor->proof.has_proof && time_le(monitor->proof.age, ANSWER_TIME));
     o->guard = barrier.guard;
     o->cannot_write = monitor->proof.cannot_write;
-    o->redo_hangs = watchdog_probes(f) && monitor->disk_hangs_s;
-    o->commits_wait = monitor->waiting_s >= WAITS_S || sessions->awaits_ack ||
-                      (barrier.holds_commits &&
-                       (barrier.guard.is_known || commit_s >= WAITS_S || o->link == LINK_DENIED));
+    o->redo_hangs = watchdog_probes(f) && time_is_set(monitor->disk_hangs_for);
+    o->commits_wait =
+        time_ge(monitor->waiting_for, WAITS_TIME) || sessions->awaits_ack ||
+        (barrier.holds_commits &&
+         (barrier.guard.is_known || time_ge(commit_time, WAITS_TIME) || o->link == LINK_DENIED));
     o->lacks_all_guards = lacks_all_guards(f);
     o->is_unwritable = source_is_unwritable(f, monitor);
     o->statements_hang = statements_hang(f, monitor, o->link);
-    o->probe_hangs = commit_s >= ANSWER_S;
-    o->large_commit_may_last = env_now(f->loop) < link.large_until ||
-                               (env_now(f->loop) < f->watchdog.large_until &&
+    o->probe_hangs = time_ge(commit_time, ANSWER_TIME);
+    o->large_commit_may_last = time_lt(env_now(f->loop), link.large_until) ||
+                               (time_lt(env_now(f->loop), f->watchdog.large_until) &&
                                 !monitor->proof.has_proof);
     o->commit_blocks_dump = state->executed && gtid_set_flavour(state->executed) == FLAVOUR_MARIADB;
     o->lacks_facts = watchdog_probes(f) && (!sessions->is_known || awaits_guard(f));
@@ -196,7 +202,7 @@ static bool watchdog_is_spent(const struct failover *f)
 
 static void observe_prospects(const struct failover *f, struct observation *o)
 {
-    o->stall_limit_ms = setting_number(failover_state(f), SETTING_ID_failover_stall) * 1000;
+    o->stall_limit = setting_duration(failover_state(f), SETTING_ID_failover_stall);
     o->flap_factor = silence_flap_factor(f);
     o->is_spent = watchdog_is_spent(f);
     o->replaced_weak_source = failover_count_recent(f, WEAK_VOLUME);
@@ -218,13 +224,17 @@ static void observe_successors(const struct failover *f, const struct voters *vo
 {
     constexpr int MERITS = 8;
     /* If the source were gone, the other voters would have said so by now. */
-    uint64_t after_ms = setting_number(failover_state(f), SETTING_ID_failover_after) * 1000;
-    bool is_deaf = failover_is_silent(f) && silence_length(f) / ENV_MS >= after_ms + NOTICED_MS;
-    uint64_t tries_ms = o->lacks_all_guards || o->stalled_ms < o->guarded_ms ? o->stalled_ms
-                                                                             : o->guarded_ms;
+    struct duration threshold = setting_duration(failover_state(f), SETTING_ID_failover_after);
+    bool is_deaf = failover_is_silent(f) &&
+                   time_ge(silence_length(f), time_add(threshold, NOTICED_TIME));
+    struct duration tries_time = o->lacks_all_guards || time_lt(o->stalled_for, o->guarded_for)
+                                     ? o->stalled_for
+                                     : o->guarded_for;
     for (size_t i = 0; i < MERITS * voters->n; i++) {
         const struct cluster_member_info *m = &voters->infos[i % voters->n];
-        uint64_t aside_ms = m->watch.aside_ms ? m->age / ENV_MS + m->watch.aside_ms : UINT64_MAX;
+        struct duration aside_for = m->watch.aside_ms ? time_add(duration_whole_ms(m->age),
+                                                                 MILLISECONDS(m->watch.aside_ms))
+                                                      : DURATION_MAX;
         if (voter_merit(m) != i / voters->n || m->self || !m->watch.is_known ||
             m->speed.stalled_ms || m->goal || quorum_lags(m)) {
             continue;
@@ -232,12 +242,12 @@ static void observe_successors(const struct failover *f, const struct voters *vo
         if (is_deaf && (m->reach == CLUSTER_REACH_YES || m->reach == CLUSTER_REACH_NO)) {
             o->hears_source = m->id;
         }
-        if (m->reach == CLUSTER_REACH_YES && aside_ms >= tries_ms) {
+        if (m->reach == CLUSTER_REACH_YES && time_ge(aside_for, tries_time)) {
             o->reaches_source = m->id;
         }
         /* A leader that reaches no candidate cannot fail over, so any other is worth another try.
          */
-        if (m->watch.reached && (aside_ms >= o->quiet_ms || !f->reach.reached)) {
+        if (m->watch.reached && (time_ge(aside_for, o->quiet_for) || !f->reach.reached)) {
             o->reaches_candidate = m->id;
             o->reaches_both = m->speed.commit_us && !m->watch.aside_ms ? m->id : o->reaches_both;
         }
@@ -260,11 +270,11 @@ struct decision watchdog_decide(const struct failover *f)
     o.is_automatic = failover_is_automatic(f);
     o.is_gone = failover_is_silent(f) && silence_has_majority(f);
     o.has_ended = silence_process_has_ended(f) || servers_source_is_unrecovered(failover_state(f));
-    o.silence_left_ms = silence_remaining(f) / ENV_MS;
+    o.silence_left = duration_whole_ms(silence_remaining(f));
     o.last_cause = w->cause;
-    o.stalled_ms = ms_since(f, w->calm_at);
-    o.guarded_ms = guarded_ms(f);
-    o.confirmed_ms = w->confirmed_at ? ms_since(f, w->confirmed_at) : 0;
+    o.stalled_for = time_since(f, w->calm_at);
+    o.guarded_for = guarded_for(f);
+    o.confirmed_for = time_is_set(w->confirmed_at) ? time_since(f, w->confirmed_at) : DURATION_ZERO;
     o.job_has_failed = f->wants_handover;
     if (f->lanes[LANE_SOURCE].running) {
         o.reaches_source = o.reaches_candidate = o.reaches_both = o.hears_source = 0;
@@ -280,7 +290,7 @@ static void watchdog_calm(struct failover *f, bool writes_are_down)
     w->cause = CAUSE_NONE;
     w->calm_at = env_now(f->loop);
     w->well_at = writes_are_down ? w->well_at : w->calm_at;
-    w->confirmed_at = 0;
+    w->confirmed_at = INSTANT_NONE;
 }
 
 /* New transactions are no progress if their ACKs or their positions do not reach the source. MySQL
@@ -293,7 +303,7 @@ static bool watchdog_note_commit(struct failover *f, const struct monitor_report
     if (servers_source_id(state) != w->source_id) {
         w->source_id = servers_source_id(state);
         w->progress_at = w->found_at = env_now(f->loop);
-        w->aside_at = w->large_until = 0;
+        w->aside_at = w->large_until = INSTANT_NONE;
         watchdog_calm(f, false);
     }
     if (!state->executed || (w->executed && gtid_set_equal(w->executed, state->executed))) {
@@ -301,12 +311,13 @@ static bool watchdog_note_commit(struct failover *f, const struct monitor_report
     }
     gtid_set_free(w->executed);
     w->executed = gtid_set_copy(state->executed);
-    if (monitor->waiting_s >= WAITS_S || source_change_owns_source(state) ||
+    if (time_ge(monitor->waiting_for, WAITS_TIME) || source_change_owns_source(state) ||
         monitor_get_barrier(f->monitor, w->source_id).holds_commits) {
         return false;
     }
     source_get_status(f->source, &link);
-    w->close_commits = ms_since(f, w->progress_at) < NOTICED_MS ? w->close_commits + 1 : 0;
+    w->close_commits = time_lt(time_since(f, w->progress_at), NOTICED_TIME) ? w->close_commits + 1
+                                                                            : 0;
     w->progress_at = env_now(f->loop);
     w->spent = 0;
     w->link_read = link.read;
@@ -316,51 +327,52 @@ static bool watchdog_note_commit(struct failover *f, const struct monitor_report
 static void watchdog_remember(struct failover *f, const struct decision *d)
 {
     struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop);
+    struct instant now = env_now(f->loop);
     bool is_changing = source_change_owns_source(failover_state(f));
     /* The evidence of a stall does not expire while the link is connecting and commits wait. On a
      * slow source, connecting takes so long that each new leader would start counting again. */
-    bool has_expired = now - w->found_at >= EVIDENCE_S * ENV_S &&
+    bool has_expired = time_ge(time_diff(now, w->found_at), EVIDENCE_TIME) &&
                        !(w->seen.link == LINK_OPENING && w->seen.commits_wait);
     if (d->is_known && d->cause >= CAUSE_VOLUME) {
-        w->confirmed_at = w->confirmed_at ? w->confirmed_at : now;
+        w->confirmed_at = time_is_set(w->confirmed_at) ? w->confirmed_at : now;
     } else if (!is_changing && (d->is_known || has_expired)) {
         watchdog_calm(f, d->reason != nullptr);
     } else if (!is_changing) {
-        w->confirmed_at = 0;
+        w->confirmed_at = INSTANT_NONE;
     }
     w->cause = d->is_known ? d->cause : w->cause;
     w->is_large = d->is_large && w->seen.large_commit_may_last;
     w->guardless_at = d->awaits_guards ? now : w->guardless_at;
     w->found_at = d->is_known || is_changing ? now : w->found_at;
     w->up_at = d->reason ? w->up_at : now;
-    CHECK(w->well_at <= w->calm_at);
+    CHECK(time_le(w->well_at, w->calm_at));
 }
 
 /* Converts an age in a report into a time. The leader may not have noticed a commit that this node
  * has only just seen. If its reports still ignore that commit later, it has found it too slow. */
-static uint64_t reported_time(const struct watchdog *w, const struct cluster_member_info *m,
-                              uint64_t age_ms)
+static struct instant reported_time(const struct watchdog *w, const struct cluster_member_info *m,
+                                    struct duration age)
 {
-    bool may_be_unnoticed = m->at - w->progress_at < NOTICED_MS * ENV_MS &&
+    bool may_be_unnoticed = time_lt(time_diff(m->at, w->progress_at), NOTICED_TIME) &&
                             m->watch.stall != REPORTED[CAUSE_VOLUME];
-    uint64_t earliest = may_be_unnoticed ? w->progress_at : 0;
-    return age_ms < (m->at - earliest) / ENV_MS ? m->at - age_ms * ENV_MS : earliest;
+    struct instant earliest = may_be_unnoticed ? w->progress_at : INSTANT_NONE;
+    return time_lt(age, duration_whole_ms(time_diff(m->at, earliest))) ? time_sub(m->at, age)
+                                                                       : earliest;
 }
 
 static void watchdog_follow_leader(struct failover *f, const struct cluster_member_info *leader)
 {
     struct watchdog *w = &f->watchdog;
-    uint64_t well_at = reported_time(w, leader, leader->watch.down_ms);
-    w->calm_at = reported_time(w, leader, leader->watch.stalled_ms);
-    w->well_at = well_at < w->calm_at ? well_at : w->calm_at;
+    struct instant well_at = reported_time(w, leader, MILLISECONDS(leader->watch.down_ms));
+    w->calm_at = reported_time(w, leader, MILLISECONDS(leader->watch.stalled_ms));
+    w->well_at = time_min(well_at, w->calm_at);
     w->is_hung = leader->watch.stall == REPORTED_HUNG;
     w->cause = w->is_hung ? CAUSE_HUNG : CAUSE_NONE;
     for (enum cause cause = CAUSE_SILENT; cause < CAUSES; cause++) {
         w->cause = REPORTED[cause] == leader->watch.stall ? cause : w->cause;
     }
     if (leader->watch.stall == REPORTED_LARGE) { /* the report does not say how large */
-        w->large_until = leader->at + ms_since(f, w->well_at) * ENV_MS;
+        w->large_until = time_add(leader->at, time_since(f, w->well_at));
     }
     w->found_at = leader->at;
     w->spent = leader->watch.spent;
@@ -370,9 +382,9 @@ static void watchdog_follow_leader(struct failover *f, const struct cluster_memb
 void watchdog_leading(struct failover *f)
 {
     struct watchdog *w = &f->watchdog;
-    w->confirmed_at = 0;
+    w->confirmed_at = INSTANT_NONE;
     w->seen = (struct observation){.flap_factor = 1};
-    if (env_now(f->loop) - w->found_at >= EVIDENCE_S * ENV_S) {
+    if (time_ge(env_since(f->loop, w->found_at), EVIDENCE_TIME)) {
         w->found_at = env_now(f->loop);
         watchdog_calm(f, false);
     }
@@ -381,16 +393,17 @@ void watchdog_leading(struct failover *f)
 void failover_get_watch(const struct failover *f, struct cluster_watch *watch)
 {
     const struct watchdog *w = &f->watchdog;
-    bool is_aside = w->aside_at && ms_since(f, w->aside_at) < ASIDE_S * 1000;
+    bool is_aside = time_is_set(w->aside_at) && time_lt(time_since(f, w->aside_at), ASIDE_TIME);
     *watch = (struct cluster_watch){.is_known = true};
     if (f->ticking) {
-        watch->stalled_ms = ms_since(f, w->calm_at);
-        watch->down_ms = ms_since(f, w->well_at);
+        watch->stalled_ms = duration_ms(time_since(f, w->calm_at));
+        watch->down_ms = duration_ms(time_since(f, w->well_at));
         watch->stall = w->is_large  ? REPORTED_LARGE
                        : w->is_hung ? REPORTED_HUNG
                                     : REPORTED[w->cause];
         watch->spent = w->spent;
-        watch->aside_ms = is_aside ? ms_since(f, w->aside_at) + 1 : 0;
+        watch->aside_ms = duration_ms(
+            is_aside ? time_add(time_since(f, w->aside_at), MILLISECONDS(1)) : DURATION_ZERO);
         watch->reached = f->reach.reached;
     }
 }
@@ -398,23 +411,24 @@ void failover_get_watch(const struct failover *f, struct cluster_watch *watch)
 /* ---- the outage ---- */
 
 /* On an idle source the last commit is seconds old anyway, so the finding itself has to last. */
-uint64_t watchdog_down_ms(const struct failover *f)
+struct duration watchdog_down_time(const struct failover *f)
 {
     const struct watchdog *w = &f->watchdog;
-    uint64_t ms = ms_since(f, w->well_at);
-    bool lasts = ms >= ANSWER_S * 1000 && ms_since(f, w->up_at) >= NOTICED_MS;
-    return lasts && watchdog_decide(f).reason ? ms : 0;
+    struct duration duration = time_since(f, w->well_at);
+    bool lasts = time_ge(duration, ANSWER_TIME) && time_ge(time_since(f, w->up_at), NOTICED_TIME);
+    return duration_whole_ms(lasts && watchdog_decide(f).reason ? duration : DURATION_ZERO);
 }
 
 const char *watchdog_doubt(const struct failover *f)
 {
-    if (ms_since(f, f->watchdog.found_at) >= DOUBT_S * 1000) {
+    if (time_ge(time_since(f, f->watchdog.found_at), DOUBT_TIME)) {
         return "no commit has been acknowledged recently, and the leader cannot see the source's sessions";
     }
     if (f->watchdog.seen.probe_hangs) {
         return "the probe has not returned";
     }
-    bool is_unproved = watchdog_is_spent(f) || f->watchdog.down_at > f->watchdog.progress_at;
+    bool is_unproved = watchdog_is_spent(f) ||
+                       time_gt(f->watchdog.down_at, f->watchdog.progress_at);
     return watchdog_probes(f) && is_unproved
                ? "no commit has been acknowledged since writes were down"
                : nullptr;
@@ -454,7 +468,7 @@ bool watchdog_renew(struct failover *f, const struct decision *d)
     if (d->cause != CAUSE_PATH) {
         return silence_renew(f);
     }
-    if (ms_since(f, f->renewed_at) >= ANSWER_S * 1000) {
+    if (time_ge(time_since(f, f->renewed_at), ANSWER_TIME)) {
         if (f->watchdog.seen.link < LINK_DENIED) {
             return true;
         }
@@ -463,10 +477,10 @@ bool watchdog_renew(struct failover *f, const struct decision *d)
     }
     source_get_status(f->source, &link);
     if (!link.error[0]) {
-        f->watchdog.confirmed_at = 0;
+        f->watchdog.confirmed_at = INSTANT_NONE;
         return false;
     }
-    return ms_since(f, f->renewed_at) >= RELINK_MS;
+    return time_ge(time_since(f, f->renewed_at), RELINK_TIME);
 }
 
 /* The watchdog counts from the last commit, which on an idle source is seconds before the fault. So
@@ -474,22 +488,22 @@ bool watchdog_renew(struct failover *f, const struct decision *d)
 void watchdog_begin_change(struct failover *f, const struct decision *d,
                            struct source_change *change)
 {
-    uint64_t down = watchdog_down_ms(f) * ENV_MS;
+    struct duration down = watchdog_down_time(f);
     if (change->kind == SOURCE_CHANGE_AUTO && d->cause >= CAUSE_VOLUME) {
         f->watchdog.spent = change->number;
         cluster_poll(f->cluster, reports_were_sent, f);
     }
     if (failover_is_silent(f)) {
-        uint64_t silent = silence_length(f);
-        if (silence_process_has_ended(f) && env_now(f->loop) - f->closed_at < silent) {
-            silent = env_now(f->loop) - f->closed_at;
+        struct duration silent = silence_length(f);
+        if (silence_process_has_ended(f) && time_lt(env_since(f->loop, f->closed_at), silent)) {
+            silent = env_since(f->loop, f->closed_at);
         }
-        down = down > silent + (ANSWER_S + 1) * ENV_S ? down : silent;
+        down = time_gt(down, time_add(silent, time_add(ANSWER_TIME, SECONDS(1)))) ? down : silent;
     }
     if (change->kind == SOURCE_CHANGE_SWITCHOVER) {
         change->down_since = change->since;
-    } else if (down) {
-        change->down_since = change->since - down / 1000;
+    } else if (time_is_set(down)) {
+        change->down_since = time_sub(change->since, down);
     }
     snprintf(change->cause, sizeof change->cause, "%s", past_cause(f, change->kind, d));
 }
@@ -498,15 +512,16 @@ void watchdog_begin_change(struct failover *f, const struct decision *d,
 
 bool watchdog_hands_over(const struct failover *f, struct decision d)
 {
-    return d.remedy == REMEDY_LEADER && !d.in_ms && env_now(f->loop) >= f->watchdog.transfer_at;
+    return d.remedy == REMEDY_LEADER && !time_is_set(d.due_in) &&
+           time_ge(env_now(f->loop), f->watchdog.transfer_at);
 }
 
 static void watchdog_hand_over(struct failover *f, const struct decision *d)
 {
     struct watchdog *w = &f->watchdog;
-    uint64_t now = env_now(f->loop);
+    struct instant now = env_now(f->loop);
     CHECK(d->successor != cluster_id(f->cluster) && !f->lanes[LANE_SOURCE].running);
-    w->transfer_at = now + TRANSFER_RETRY_S * ENV_S;
+    w->transfer_at = time_add(now, TRANSFER_RETRY_TIME);
     if (!cluster_transfer(f->cluster, d->successor)) {
         env_log(f->loop, ENV_WARN, "failover: transferring leadership to node %" PRIu64 ": %s",
                 d->successor, d->explanation);
@@ -528,7 +543,7 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         }
         for (const struct cluster_member_info *m = voters->infos; m < voters->infos + voters->n;
              m++) {
-            if (m->leader && !m->self && m->at > w->progress_at && m->leader_id == m->id) {
+            if (m->leader && !m->self && time_gt(m->at, w->progress_at) && m->leader_id == m->id) {
                 watchdog_follow_leader(f, m);
             }
         }
@@ -538,9 +553,9 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         }
     } else {
         w->seen = (struct observation){.has_new_commit = has_new_commit,
-                                       .quiet_ms = ms_since(f, w->progress_at),
-                                       .stalled_ms = ms_since(f, w->calm_at),
-                                       .guarded_ms = guarded_ms(f)};
+                                       .quiet_for = time_since(f, w->progress_at),
+                                       .stalled_for = time_since(f, w->calm_at),
+                                       .guarded_for = guarded_for(f)};
         observe_source(f, voters, &monitor, &w->seen);
         observe_prospects(f, &w->seen);
         observe_successors(f, voters, &w->seen);
@@ -549,13 +564,13 @@ void watchdog_tend(struct failover *f, const struct voters *voters)
         /* A statement that has timed out is no answer either. */
         w->is_hung = w->seen.statements_hang ||
                      (w->is_hung && w->seen.answers && w->seen.lacks_facts &&
-                      ms_since(f, f->answered_at) >= ANSWER_S * 1000);
+                      time_ge(time_since(f, f->answered_at), ANSWER_TIME));
         if (watchdog_hands_over(f, d) && !cluster_transferring(f->cluster)) {
             watchdog_hand_over(f, &d);
         }
     }
-    w->down_at = watchdog_down_ms(f) ? env_now(f->loop) : w->down_at;
+    w->down_at = time_is_set(watchdog_down_time(f)) ? env_now(f->loop) : w->down_at;
     f->wants_handover = false;
-    w->is_hung &= !has_new_commit && ms_since(f, w->found_at) < EVIDENCE_S * 1000;
+    w->is_hung &= !has_new_commit && time_lt(time_since(f, w->found_at), EVIDENCE_TIME);
     source_note_hung(f->source, w->is_hung);
 }

@@ -47,7 +47,7 @@ static int generate_pair(struct env *loop, const struct config *config, struct b
              (unsigned)(serial >> 32), TLS_GENERATED_SUFFIX);
     buf_reset(cert);
     buf_reset(key);
-    return tls_self_signed(names, 4, (int64_t)(env_wall(loop) / 1000000), serial >> 1, cert, key,
+    return tls_self_signed(names, 4, (int64_t)(wall_time_s(env_wall(loop))), serial >> 1, cert, key,
                            em);
 }
 

@@ -24,7 +24,7 @@ constexpr int NOTES = 3600; /* enough for ten years */
 constexpr int PRECISION = 200;
 
 struct lag_note {
-    uint64_t at; /* the last time at which `total` still had this value */
+    struct instant at; /* the last time at which `total` still had this value */
     uint64_t total;
 };
 
@@ -71,10 +71,11 @@ static void count_new_bytes(struct lag *lag)
 
 static void drop_close_notes(struct lag *lag)
 {
-    uint64_t now = env_now(lag->loop);
+    struct instant now = env_now(lag->loop);
     size_t kept = 1;
     for (size_t i = 1; i < lag->n; i++) {
-        if (lag->notes[i].at - lag->notes[kept - 1].at >= (now - lag->notes[i].at) / PRECISION) {
+        if (time_ge(time_diff(lag->notes[i].at, lag->notes[kept - 1].at),
+                    duration_div(time_diff(now, lag->notes[i].at), PRECISION))) {
             lag->notes[kept++] = lag->notes[i];
         }
     }
@@ -84,7 +85,7 @@ static void drop_close_notes(struct lag *lag)
 static void lag_timer_fired(struct env_timer *timer)
 {
     struct lag *lag = CONTAINER_OF(timer, struct lag, timer);
-    env_timer_start(timer, ENV_S);
+    env_timer_start(timer, SECONDS(1));
     count_new_bytes(lag);
     if (lag->n == NOTES) {
         drop_close_notes(lag);
@@ -102,7 +103,7 @@ uint64_t lag_total(const struct lag *lag)
 
 uint64_t lag_seconds(const struct lag *lag, uint64_t bytes)
 {
-    uint64_t now = env_now(lag->loop), at = now;
+    struct instant now = env_now(lag->loop), at = now;
     if (!bytes) {
         return 0;
     }
@@ -113,14 +114,14 @@ uint64_t lag_seconds(const struct lag *lag, uint64_t bytes)
             break;
         }
     }
-    return (now - at) / ENV_S;
+    return duration_s(time_diff(now, at));
 }
 
 struct lag *lag_new(struct env *loop, const struct cluster *cluster)
 {
     struct lag *lag = MEM_NEW(struct lag, .loop = loop, .cluster = cluster);
     env_timer_open(loop, &lag->timer, lag_timer_fired);
-    env_timer_start(&lag->timer, ENV_S);
+    env_timer_start(&lag->timer, SECONDS(1));
     return lag;
 }
 

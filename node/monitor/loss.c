@@ -40,9 +40,10 @@ enum loss_step loss_take(struct loss *loss, const struct loss_sample *s)
         loss->no_tx = 0;
     }
     uint64_t more = n->no_tx - loss->no_tx;
-    bool off = s->streaming && !n->on && !s->read_only && s->streaming_s >= LOSS_GRACE_S;
+    bool off = s->streaming && !n->on && !s->read_only && time_ge(s->streaming_for, LOSS_GRACE);
     bool has_lapsed = more || off || unprotected || loss->undecided;
-    if (!s->open && has_lapsed && s->awaits_proof && loss->undecided < BARRIER_PROOF_S) {
+    if (!s->open && has_lapsed && s->awaits_proof &&
+        loss->undecided < duration_s(BARRIER_PROOF_TIME)) {
         loss->undecided++;
         return LOSS_UNDECIDED; /* the old counters stay, also for the next leader */
     }

@@ -22,7 +22,7 @@
 /* If semi-sync is off at the source during the first seconds of our dump, that does not begin a
  * loss window. The source may have switched it off while we were not connected, and switches it on
  * again when we have caught up. */
-constexpr int LOSS_GRACE_S = 5;
+constexpr struct duration LOSS_GRACE = SECONDS(5);
 
 struct loss {
     /* commits have been protected at least once; the counters below count from then on */
@@ -37,13 +37,13 @@ struct loss_sample {
     struct source_counters counters;
     /* We received a transaction that the source committed while its semi-sync was off. */
     bool unprotected;
-    bool streaming;       /* we stream with semi-sync */
-    uint64_t streaming_s; /* for how many seconds we have been streaming */
-    bool expected;        /* the source was protected by a procedure, so semi-sync should be on */
-    bool read_only;       /* the source takes no writes */
-    bool has_barrier;     /* it is proven, so no commit has returned without the cluster */
-    bool awaits_proof;    /* the barrier is armed, and a probe is going to test it */
-    bool open;            /* a loss window is open */
+    bool streaming;                /* we stream with semi-sync */
+    struct duration streaming_for; /* for how long we have been streaming */
+    bool expected;     /* the source was protected by a procedure, so semi-sync should be on */
+    bool read_only;    /* the source takes no writes */
+    bool has_barrier;  /* it is proven, so no commit has returned without the cluster */
+    bool awaits_proof; /* the barrier is armed, and a probe is going to test it */
+    bool open;         /* a loss window is open */
     /* we hold everything that the source has; only used while a window is open */
     bool caught_up;
 };

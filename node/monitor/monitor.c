@@ -29,12 +29,15 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int STATEMENT_LIMIT_S = 2; /* seconds in which the source must answer a statement */
-constexpr int RETRY_S = 5;           /* seconds until a failed connection is opened again */
-/* seconds after which waiting commits are reported; shorter waits are normal while the link
+/* the time in which the source must answer a statement */
+constexpr struct duration STATEMENT_LIMIT = SECONDS(2);
+/* the time until a failed connection is opened again */
+constexpr struct duration RETRY_TIME = SECONDS(5);
+/* the time after which waiting commits are reported; shorter waits are normal while the link
  * reconnects */
-constexpr int HANGING_S = 3;
-constexpr int REDO_HANGS_S = 5; /* seconds after which a sync of the source's redo log is overdue */
+constexpr struct duration HANGING_TIME = SECONDS(3);
+/* the time after which a sync of the source's redo log is overdue */
+constexpr struct duration REDO_HANGS_TIME = SECONDS(5);
 constexpr int CHECK_DOUBLINGS = 12;
 
 struct source_status monitor_link(const struct monitor *m)
@@ -51,7 +54,7 @@ bool monitor_link_streams(const struct monitor *m)
 
 void monitor_query(struct monitor *m, const char *sql, client_answer *answer)
 {
-    client_query(m->client, sql, STATEMENT_LIMIT_S * ENV_S, answer);
+    client_query(m->client, sql, STATEMENT_LIMIT, answer);
 }
 
 /* ---- proposals ---- */
@@ -81,7 +84,7 @@ static void monitor_drop_client(struct monitor *m)
 {
     client_free(&m->client);
     m->counters = (struct source_counters){};
-    m->hanging_since = 0;
+    m->hanging_since = INSTANT_NONE;
     m->answering = false;
     monitor_fail_requests(m, MONITOR_GTIDS, REQUEST_SENT, "the source does not answer");
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_SENT, "the source does not answer");
@@ -114,7 +117,7 @@ static void monitor_uuid_set(void *owner, int, const struct result *)
         snprintf(replica.host, sizeof replica.host, "%s", m->serve.host);
         replica.port = m->serve.port;
     }
-    client_register(m->client, &replica, STATEMENT_LIMIT_S * ENV_S, monitor_registered);
+    client_register(m->client, &replica, STATEMENT_LIMIT, monitor_registered);
 }
 
 static void monitor_logged_in(void *owner)
@@ -139,20 +142,20 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     snprintf(m->error, sizeof m->error, "%.500s", why);
     m->error_code = code;
     if (code || client_stream_error(m->client)) {
-        m->load.asked_at = 0; /* the cause is not the time limit */
+        m->load.asked_at = INSTANT_NONE; /* the cause is not the time limit */
     }
     env_log(m->loop, ENV_INFO, "source: second connection: %s code=%u", why, (unsigned)code);
     monitor_drop_client(m);
     /* Only this statement of the check counts as unanswered. Continue with the next one. */
     if (answering) {
         m->abandoned += m->abandoned < CHECK_DOUBLINGS;
-        m->check_after = env_now(m->loop) + (ENV_S << m->abandoned);
+        m->check_after = env_after(m->loop, duration_mul(SECONDS(1), 1ull << m->abandoned));
         setting_checks_answer(&m->running, E_TIMEOUT, nullptr);
         monitor_next_step(m);
         return;
     }
     source_may_be_gone(m->source);
-    m->retry_at = env_now(m->loop) + RETRY_S * ENV_S;
+    m->retry_at = env_after(m->loop, RETRY_TIME);
     m->checking = false;
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, m->error);
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS, m->error);
@@ -211,7 +214,7 @@ void monitor_next_step(struct monitor *m)
     if (m->stopped || !monitor_find_source(m, &link)) {
         return;
     }
-    uint64_t now = env_now(m->loop);
+    struct instant now = env_now(m->loop);
     if (m->client && (m->has_new_grants || strcmp(m->address, link.address) != 0)) {
         monitor_drop_client(m);
         m->checking = m->has_new_grants = false;
@@ -220,7 +223,7 @@ void monitor_next_step(struct monitor *m)
         if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) ||
             monitor_has_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS) ||
             (!link.is_hung &&
-             (m->checking || (now >= m->retry_at && commits_may_wait(m, &link))))) {
+             (m->checking || (time_ge(now, m->retry_at) && commits_may_wait(m, &link))))) {
             monitor_open_client(m, &link);
         }
         return;
@@ -234,10 +237,11 @@ void monitor_next_step(struct monitor *m)
     }
     struct check_set waived = state_policy(cluster_state(m->cluster)).waived;
     bool connected_anew = (link.phase == SOURCE_STREAMING || dump_is_refused(&link)) &&
-                          m->link_since != link.since_wall;
-    bool is_due = now >= m->check_at || connected_anew ||
+                          !time_eq(m->link_since, link.since_wall);
+    bool is_due = time_ge(now, m->check_at) || connected_anew ||
                   memcmp(&waived, &m->running.waived, sizeof waived) != 0;
-    if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) || (is_due && now >= m->check_after)) {
+    if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) ||
+        (is_due && time_ge(now, m->check_after))) {
         monitor_begin_check(m);
     }
 }
@@ -247,23 +251,24 @@ void monitor_next_step(struct monitor *m)
 static void measure_catch_up(struct monitor *m)
 {
     struct source_status link = monitor_link(m);
-    uint64_t now = env_now(m->loop);
-    if (!link.catching_up || !m->behind_at || link.behind > m->behind) {
+    struct instant now = env_now(m->loop);
+    if (!link.catching_up || !time_is_set(m->behind_at) || link.behind > m->behind) {
         m->rate = 0;
-    } else if (now > m->behind_at) {
-        double rate = (double)(m->behind - link.behind) * 1e9 / (double)(now - m->behind_at);
+    } else if (time_gt(now, m->behind_at)) {
+        double rate = (double)(m->behind - link.behind) /
+                      duration_seconds(time_diff(now, m->behind_at));
         m->rate = m->rate > 0 ? m->rate * 0.8 + rate * 0.2 : rate;
     }
     m->behind = link.behind;
-    m->behind_at = link.catching_up ? now : 0;
+    m->behind_at = link.catching_up ? now : INSTANT_NONE;
 }
 
 static void monitor_ticked(struct env_timer *timer)
 {
     struct monitor *m = CONTAINER_OF(timer, struct monitor, tick);
     char reason[64];
-    uint64_t since;
-    env_timer_start(&m->tick, ENV_S);
+    struct wall_time since;
+    env_timer_start(&m->tick, SECONDS(1));
     measure_catch_up(m);
     monitor_verdict(m, reason, sizeof reason, &since);
     monitor_end_stale_window(m);
@@ -290,25 +295,29 @@ static void monitor_ticked(struct env_timer *timer)
 /* Changes that nobody commits are synced only once in each interval. */
 static bool monitor_redo_hangs(const struct monitor *m)
 {
-    return monitor_link_streams(m) && m->redo_wait_s >= REDO_HANGS_S &&
-           m->redo_wait_s - REDO_HANGS_S >= m->redo_interval_s;
+    return monitor_link_streams(m) && time_ge(m->redo_wait, REDO_HANGS_TIME) &&
+           time_ge(time_sub(m->redo_wait, REDO_HANGS_TIME), m->redo_interval);
 }
 
 void monitor_get_report(const struct monitor *m, struct monitor_report *report)
 {
     *report = (struct monitor_report){
         .checks = &m->last, .checked_wall = m->checked_wall, .counters = m->counters};
-    uint64_t hanging = m->hanging_since ? (env_now(m->loop) - m->hanging_since) / ENV_S : 0;
-    report->unseen_s = (env_now(m->loop) - m->answered_at) / ENV_S;
+    struct duration hanging = time_is_set(m->hanging_since)
+                                  ? duration_whole_s(env_since(m->loop, m->hanging_since))
+                                  : DURATION_ZERO;
+    report->unseen_for = duration_whole_s(env_since(m->loop, m->answered_at));
     report->counts_losses = m->loss.protected_once;
-    report->hanging_s = hanging >= HANGING_S ? hanging : 0;
-    if (m->counters.waiting && m->stuck_since && m->answered_at > m->stuck_since) {
-        report->waiting_s = (m->answered_at - m->stuck_since) / ENV_S;
+    report->hanging_for = time_ge(hanging, HANGING_TIME) ? hanging : DURATION_ZERO;
+    if (m->counters.waiting && time_is_set(m->stuck_since) &&
+        time_gt(m->answered_at, m->stuck_since)) {
+        report->waiting_for = duration_whole_s(time_diff(m->answered_at, m->stuck_since));
     }
     report->proof = monitor_get_proof(m);
     report->sessions = monitor_get_sessions(m);
-    report->disk_hangs_s = monitor_redo_hangs(m) ? m->redo_wait_s : 0;
-    report->catch_up_s = m->rate >= 1.0 ? (uint64_t)((double)m->behind / m->rate) + 1 : 0;
+    report->disk_hangs_for = monitor_redo_hangs(m) ? m->redo_wait : DURATION_ZERO;
+    report->catch_up_time = m->rate >= 1.0 ? SECONDS((uint64_t)((double)m->behind / m->rate) + 1)
+                                           : DURATION_ZERO;
     snprintf(report->error, sizeof report->error, "%s", m->error);
     report->error_code = m->error_code;
 }
@@ -354,7 +363,7 @@ void monitor_find_problems(struct monitor *m, struct problem_list *list)
     verdict_find_problems(&g.facts, list);
 }
 
-bool monitor_verdict(struct monitor *m, char *reason, size_t size, uint64_t *since)
+bool monitor_verdict(struct monitor *m, char *reason, size_t size, struct wall_time *since)
 {
     struct gathered_facts g;
     monitor_gather_facts(m, &g);
@@ -363,14 +372,14 @@ bool monitor_verdict(struct monitor *m, char *reason, size_t size, uint64_t *sin
      * leads. */
     if (g.facts.leader && g.facts.leader != g.facts.self) {
         m->judged = false;
-        *since = 0;
+        *since = WALL_TIME_NONE;
         return protected;
     }
     if (!m->judged || m->protected != protected) {
-        uint64_t leaderless = cluster_leaderless_since(m->cluster);
+        struct wall_time leaderless = cluster_leaderless_since(m->cluster);
         m->judged = true;
         m->protected = protected;
-        m->judged_since = leaderless ? leaderless : env_wall(m->loop);
+        m->judged_since = time_is_set(leaderless) ? leaderless : env_wall(m->loop);
     }
     *since = m->judged_since;
     return protected;
@@ -381,8 +390,11 @@ static void monitor_begin_anew(struct monitor *m)
     monitor_drop_client(m);
     m->checking = false;
     m->last = m->running = (struct setting_checks){};
-    m->checked_wall = m->check_at = m->retry_at = m->link_since = m->check_after = m->abandoned = 0;
-    m->redo_since = m->redo_wait_s = 0;
+    m->checked_wall = m->link_since = WALL_TIME_NONE;
+    m->check_at = m->retry_at = m->check_after = INSTANT_NONE;
+    m->abandoned = 0;
+    m->redo_since = INSTANT_NONE;
+    m->redo_wait = DURATION_ZERO;
     m->error[0] = 0;
     m->old_dumps = m->others_for = m->alone_for = 0;
     m->off_seen = m->moving_in = false;
@@ -424,7 +436,7 @@ void monitor_settings_changed(struct monitor *m)
 void monitor_credential_changed(struct monitor *m)
 {
     m->has_new_grants = m->client != nullptr;
-    m->retry_at = m->check_at = m->lock.open_at = 0;
+    m->retry_at = m->check_at = m->lock.open_at = INSTANT_NONE;
     monitor_next_step(m);
 }
 
@@ -435,7 +447,7 @@ struct monitor *monitor_new(struct env *loop, struct cluster *cluster, struct so
                                 .serve = *serve);
     feeds_watch(source_feeds(source), monitor_tend_barriers, m);
     env_timer_open(loop, &m->tick, monitor_ticked);
-    env_timer_start(&m->tick, ENV_S);
+    env_timer_start(&m->tick, SECONDS(1));
     return m;
 }
 

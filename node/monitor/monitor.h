@@ -23,50 +23,54 @@ struct proof_report {
     bool is_enabled;
     bool returns_early; /* commits return before the cluster's ACK */
     bool has_proof;
-    uint64_t age_s;       /* of the last proof */
-    uint64_t unproved_s;  /* for how long the leader has tried in vain to get a new one */
-    const char *obstacle; /* why the newest probe has proved nothing */
+    struct duration age;          /* of the last proof */
+    struct duration unproved_for; /* for how long the leader has tried in vain to get a new one */
+    const char *obstacle;         /* why the newest probe has proved nothing */
     bool lacks_account;
     bool cannot_write; /* the obstacle is an I/O error on the source */
     /* How long the last probe took, or the present one if that is longer. 0: the last one failed.
      */
-    uint64_t latency_ms;
-    uint64_t commit_ms; /* for how long the COMMIT of the present probe has been under way */
+    struct duration latency;
+    /* for how long the COMMIT of the present probe has been under way */
+    struct duration commit_time;
 };
 
 /* What the connection that watches the source's sessions has shown. */
 struct sessions_report {
-    uint64_t unanswered_s; /* for how long a cheap statement or a login has had no answer */
-    bool is_known;         /* the rest comes from a recent list of all sessions */
-    bool awaits_ack;       /* a session waits for a semi-sync ACK */
+    /* for how long a cheap statement or a login has had no answer */
+    struct duration unanswered_for;
+    bool is_known;   /* the rest comes from a recent list of all sessions */
+    bool awaits_ack; /* a session waits for a semi-sync ACK */
     /* The age of a probe's COMMIT, which an earlier leader may have sent. 0: there is none, or it
      * may be waiting for a reader of the binlog. */
-    uint64_t probe_commit_s;
+    struct duration probe_commit_time;
 };
 
 struct barrier_report {
     enum barrier_state state;
     struct guard_report guard; /* as this node has it */
-    bool holds_commits;  /* they have waited for a second, or would wait for lack of a guard */
-    bool is_settled;     /* the last wish has been carried out */
-    uint64_t unproven_s; /* for how long the source's barrier has been wanted in vain */
+    bool holds_commits; /* they have waited for a second, or would wait for lack of a guard */
+    bool is_settled;    /* the last wish has been carried out */
+    struct duration unproven_for; /* for how long the source's barrier has been wanted in vain */
 };
 
 struct monitor_report {
     /* results of the last check of this source; checks->n is 0 before the first one */
     const struct setting_checks *checks;
-    uint64_t checked_wall;           /* when the last check ended, microseconds since 1970 */
+    struct wall_time checked_wall;   /* when the last check ended */
     struct source_counters counters; /* `known` is false while there are no recent counters */
-    uint64_t unseen_s;               /* seconds since the source last answered the monitor */
+    struct duration unseen_for;      /* the time since the source last answered the monitor */
     bool counts_losses; /* it has a count of the commits without an ACK, to compare later ones with
                          */
-    /* seconds until the link has caught up, estimated; 0: unknown */
-    uint64_t catch_up_s;
-    /* Seconds for which commits have been waiting at the source while no semi-sync replica is
+    /* the time until the link has caught up, estimated; 0: unknown */
+    struct duration catch_up_time;
+    /* The time for which commits have been waiting at the source while no semi-sync replica is
      * registered. 0: no commit waits, or the wait has only just begun. */
-    uint64_t hanging_s;
-    uint64_t waiting_s;    /* seconds for which commits have been seen to wait, without any ACK */
-    uint64_t disk_hangs_s; /* seconds for which the source's redo log has hung; 0: it does not */
+    struct duration hanging_for;
+    /* the time for which commits have been seen to wait, without any ACK */
+    struct duration waiting_for;
+    /* the time for which the source's redo log has hung; 0: it does not */
+    struct duration disk_hangs_for;
     struct proof_report proof;
     struct sessions_report sessions;
     char error[512];     /* why the monitor is not connected to the source; "": no error */
@@ -99,7 +103,7 @@ struct barrier_report monitor_wish_for_barrier(struct monitor *monitor, uint32_t
  * when the verdict last changed between yes and no, by this node's wall clock. It is kept in memory
  * only, so it is never earlier than the start of this process. 0: another node leads, and only that
  * one knows the time. */
-bool monitor_verdict(struct monitor *monitor, char *reason, size_t size, uint64_t *since);
+bool monitor_verdict(struct monitor *monitor, char *reason, size_t size, struct wall_time *since);
 /* Adds the problems that the verdict is made of. */
 void monitor_find_problems(struct monitor *monitor, struct problem_list *list);
 

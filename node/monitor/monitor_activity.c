@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-constexpr int SAMPLED_S = 3; /* the age at which the counters are void */
-constexpr int SILENT_S = 2;  /* the link has missed four heartbeats */
+constexpr struct duration SAMPLED_TIME = SECONDS(3); /* the age at which the counters are void */
+constexpr struct duration SILENT_TIME = SECONDS(2);  /* the link has missed four heartbeats */
 constexpr int LARGE_BYTES = 1 << 20;
 constexpr int ER_TOO_MANY_CONNECTIONS = 1040;
 constexpr int CANNOT_CONNECT = 2003;
@@ -36,12 +36,12 @@ void monitor_note_counters(struct monitor *m, const struct result *r)
     uint64_t refusals = number_named(r, "Connection_errors_max_connections");
     uint64_t writes = number_named(r, "Com_insert") + number_named(r, "Com_update") +
                       number_named(r, "Com_delete");
-    l->new_commits = l->sampled_at && commits > l->commits ? commits - l->commits : 0;
-    l->new_writes = l->sampled_at && writes > l->writes ? writes - l->writes : 0;
+    l->new_commits = time_is_set(l->sampled_at) && commits > l->commits ? commits - l->commits : 0;
+    l->new_writes = time_is_set(l->sampled_at) && writes > l->writes ? writes - l->writes : 0;
     l->running = number_named(r, "Threads_running");
     l->connected = number_named(r, "Threads_connected");
-    l->has_refused = l->sampled_at && refusals > l->refusals;
-    if (!l->sampled_at || l->running < l->fewest_running) {
+    l->has_refused = time_is_set(l->sampled_at) && refusals > l->refusals;
+    if (!time_is_set(l->sampled_at) || l->running < l->fewest_running) {
         l->fewest_running = l->running;
     }
     if (l->new_commits) {
@@ -65,22 +65,27 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     /* this sample, the dump, the event scheduler, and one to spare */
     constexpr int IDLE_THREADS = 4;
     const struct monitor_load *l = &m->load;
-    uint64_t now = env_now(m->loop);
+    struct instant now = env_now(m->loop);
     bool streams = link->phase == SOURCE_STREAMING;
-    a->is_unheard = streams ? now - link->heard_at >= SILENT_S * ENV_S
+    a->is_unheard = streams ? time_ge(time_diff(now, link->heard_at), SILENT_TIME)
                             : link->error[0] && (link->error_code == CANNOT_CONNECT ||
                                                  link->error_code == CONNECTION_LOST);
-    a->is_silent = a->is_unheard && now - m->answered_at >= SILENT_S * ENV_S;
-    a->is_sampled = streams && l->sampled_at && now - l->sampled_at < SAMPLED_S * ENV_S;
-    uint64_t committed_at = l->committed_at < l->received_at ? l->committed_at : l->received_at;
-    a->quiet_s = committed_at ? (l->sampled_at - committed_at) / ENV_S : UINT64_MAX;
+    a->is_silent = a->is_unheard && time_ge(time_diff(now, m->answered_at), SILENT_TIME);
+    a->is_sampled = streams && time_is_set(l->sampled_at) &&
+                    time_lt(time_diff(now, l->sampled_at), SAMPLED_TIME);
+    struct instant committed_at = time_min(l->committed_at, l->received_at);
+    a->quiet_for = time_is_set(committed_at)
+                       ? duration_whole_s(time_diff(l->sampled_at, committed_at))
+                       : DURATION_MAX;
     a->new_commits = a->is_sampled ? l->new_commits : 0;
     a->new_writes = a->is_sampled ? l->new_writes : 0;
     /* Before the first commit, all samples may include the same blocked writers. */
-    a->running = l->running - (l->committed_at || l->fewest_running < IDLE_THREADS
+    a->running = l->running - (time_is_set(l->committed_at) || l->fewest_running < IDLE_THREADS
                                    ? l->fewest_running
                                    : IDLE_THREADS);
-    a->answer_s = streams && !a->is_unheard && l->asked_at ? (now - l->asked_at) / ENV_S : 0;
+    a->answer_time = streams && !a->is_unheard && time_is_set(l->asked_at)
+                         ? duration_whole_s(time_diff(now, l->asked_at))
+                         : DURATION_ZERO;
     a->is_read_only = streams && l->is_read_only;
     if (a->is_sampled) {
         a->is_full = l->has_refused || (l->max_connections && l->connected >= l->max_connections);
@@ -95,18 +100,21 @@ static void measure_waits(const struct monitor *m, const struct source_status *l
 {
     const struct monitor_probe *p = &m->probe;
     struct monitor_report report;
-    uint64_t now = env_now(m->loop), stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
+    struct instant now = env_now(m->loop);
+    struct duration stalled_for = link->semi_sync ? duration_whole_s(link->stalled) : DURATION_ZERO;
     monitor_get_report(m, &report);
     a->probes = report.proof.has_proof && !report.proof.lacks_account;
-    a->has_slow_probe = p->took >= ENV_S;
+    a->has_slow_probe = time_ge(p->took, SECONDS(1));
     /* If not even the first statement is answered, the connection may have been lost silently. */
-    a->probe_s = p->step > STEP_BEGIN && p->step <= STEP_COMMIT ? (now - p->began_at) / ENV_S : 0;
-    a->ack_s = report.hanging_s > report.waiting_s ? report.hanging_s : report.waiting_s;
-    a->ack_s = stalled_s > a->ack_s ? stalled_s : a->ack_s;
+    a->probe_time = p->step > STEP_BEGIN && p->step <= STEP_COMMIT
+                        ? duration_whole_s(time_diff(now, p->began_at))
+                        : DURATION_ZERO;
+    a->ack_time = time_max(report.hanging_for, report.waiting_for);
+    a->ack_time = time_max(stalled_for, a->ack_time);
     /* Changes that nobody commits are synced only once in each interval. */
-    a->redo_s = a->is_sampled && a->running && m->redo_wait_s > m->redo_interval_s
-                    ? m->redo_wait_s - m->redo_interval_s + 1
-                    : 0;
+    a->redo_time = a->is_sampled && a->running && time_gt(m->redo_wait, m->redo_interval)
+                       ? time_add(time_sub(m->redo_wait, m->redo_interval), SECONDS(1))
+                       : DURATION_ZERO;
     a->sends_large = !link->catching_up && link->transactions == m->load.link_transactions &&
                      link->read >= m->load.link_read + LARGE_BYTES;
 }
@@ -117,7 +125,7 @@ void monitor_measure_activity(struct monitor *m)
     uint32_t server_id = servers_source_id(cluster_state(m->cluster));
     if (server_id != m->load.server_id) { /* the other observers start afresh during this tick */
         m->load.server_id = server_id;
-        m->load.asked_at = 0;
+        m->load.asked_at = INSTANT_NONE;
         m->activity = (struct source_activity){};
         return;
     }

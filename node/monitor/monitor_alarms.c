@@ -54,7 +54,7 @@ static void monitor_propose_alarm(struct monitor *m, enum alarm_verb verb, struc
 {
     LOCAL_BUF(b, ENTRY_MAX);
     if (verb == ALARM_BEGIN) {
-        alarm->since = alarm->since ? alarm->since : env_wall(m->loop);
+        alarm->since = time_is_set(alarm->since) ? alarm->since : env_wall(m->loop);
         snprintf(alarm->source, sizeof alarm->source, "%s", m->address);
         if (!alarm->from[0]) {
             print_held(m, held, alarm->from, sizeof alarm->from);
@@ -104,7 +104,7 @@ void monitor_begin_probe_window(struct monitor *m)
     struct alarm a = {.kind = ALARM_LOSS_WINDOW, .since = p->proved_wall};
     snprintf(a.text, sizeof a.text,
              "transactions are committing without protection: a probe returned before its ACK%s",
-             p->proved_at
+             time_is_set(p->proved_at)
                  ? ""
                  : "; this leader has seen no good probe, so the window may have begun earlier");
     m->loss.lost = 0;
@@ -150,7 +150,7 @@ void monitor_note_unlogged_commits(struct monitor *m)
     }
     if (begins) {
         struct alarm a = {.kind = ALARM_LOSS_WINDOW,
-                          .since = open ? open->since : 0,
+                          .since = open ? open->since : WALL_TIME_NONE,
                           .from = ALARM_UNLOGGED,
                           .text = MSG_UNLOGGED};
         if (open) { /* the probe has noticed it first */
@@ -199,7 +199,7 @@ static void watch_other_clients(struct monitor *m, uint64_t ours)
     uint64_t wanted = m->last.n ? m->last.acks_wanted : 1;
     bool bad = others && wanted <= others && !monitor_has_proven_barrier(m);
     if ((bad && !m->others_for) || (!bad && !m->alone_for)) {
-        m->check_at = 0; /* repeat the check, so that it says the same as the alarm */
+        m->check_at = INSTANT_NONE; /* repeat the check, so that it says the same as the alarm */
     }
     m->others_for = bad ? m->others_for + 1 : 0;
     m->alone_for = bad ? 0 : m->alone_for + 1;
@@ -285,12 +285,12 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     }
     const struct gtid_set *held;
     struct source_status link = monitor_link(m);
-    uint64_t now = env_wall(m->loop);
+    struct wall_time now = env_wall(m->loop);
     struct loss_sample s = {
         .counters = m->counters,
         .unprotected = received_unprotected(m),
         .streaming = link.phase == SOURCE_STREAMING && !link.catching_up,
-        .streaming_s = now > link.since_wall ? (now - link.since_wall) / 1000000 : 0,
+        .streaming_for = duration_whole_s(time_diff_or_zero(now, link.since_wall)),
         .expected = state_mode(cluster_state(m->cluster)) != MODE_COPY,
         .read_only = m->last.read_only,
         .has_barrier = monitor_has_proven_barrier(m),
@@ -305,7 +305,7 @@ void monitor_take_sample(struct monitor *m, bool caught_up)
     }
     if (m->counters.known && m->off_seen == m->counters.on) {
         m->off_seen = !m->counters.on;
-        m->check_at = 0;
+        m->check_at = INSTANT_NONE;
     }
     uint64_t lost = m->loss.lost;
     enum loss_step step = loss_take(&m->loss, &s);

@@ -17,11 +17,14 @@
 
 #include <inttypes.h>
 
-constexpr int WISH_MS = 500; /* a wish lapses unless it is repeated within this time */
+/* a wish lapses unless it is repeated within this time */
+constexpr struct duration WISH_TIME = MILLISECONDS(500);
 /* the leader changes barriers at most this often, unless it is urgent */
-constexpr int CALM_MS = 200;
-constexpr int RESTART_MS = 1000; /* a guard that has died is back within this time */
-constexpr int HELD_MS = 1000;    /* a group that has waited this long is not merely under way */
+constexpr struct duration CALM_TIME = MILLISECONDS(200);
+/* a guard that has died is back within this time */
+constexpr struct duration RESTART_TIME = SECONDS(1);
+/* a group that has waited this long is not merely under way */
+constexpr struct duration HELD_TIME = MILLISECONDS(1000);
 
 static struct feeds *monitor_feeds(const struct monitor *m)
 {
@@ -31,7 +34,7 @@ static struct feeds *monitor_feeds(const struct monitor *m)
 static enum barrier_wish barrier_find_wish(const struct monitor *m, uint32_t server_id)
 {
     for (const struct wish *w = m->barrier.wishes; w < m->barrier.wishes + WISHES_MAX; w++) {
-        if (w->server_id == server_id && env_now(m->loop) < w->until) {
+        if (w->server_id == server_id && time_lt(env_now(m->loop), w->until)) {
             return w->wish;
         }
     }
@@ -44,11 +47,11 @@ static struct barrier_facts barrier_collect(const struct monitor *m, uint32_t se
     struct server_status status = servers_status(state, server_id);
     struct source_status link = monitor_link(m);
     const struct monitor_barrier *b = &m->barrier;
-    bool is_checked = link.phase == SOURCE_STREAMING && m->link_since == link.since_wall &&
+    bool is_checked = link.phase == SOURCE_STREAMING && time_eq(m->link_since, link.since_wall) &&
                       !m->checking && m->last.n;
     bool is_writable = status.state == STATE_SOURCE && is_checked && !m->last.read_only;
-    bool lacks_guard = b->guardless_since &&
-                       m->answered_at > b->guardless_since + RESTART_MS * ENV_MS;
+    bool lacks_guard = time_is_set(b->guardless_since) &&
+                       time_gt(m->answered_at, time_add(b->guardless_since, RESTART_TIME));
     bool has_proof = b->tested_server == server_id &&
                      b->tested_order == servers_barrier(state, server_id).order;
     return (struct barrier_facts){.is_managed = state_mode(state) == MODE_MANAGED,
@@ -89,11 +92,11 @@ static void barrier_tend_server(struct monitor *m, uint32_t server_id)
     bool is_urgent = facts.is_followed || facts.server == STATE_SOURCE ||
                      facts.server == STATE_PROMOTING || facts.server == STATE_DEMOTING ||
                      facts.wish == WISH_ARM || facts.wish == WISH_DISARM;
-    if (!is_urgent && env_now(m->loop) < m->barrier.calm_until) {
+    if (!is_urgent && time_lt(env_now(m->loop), m->barrier.calm_until)) {
         return;
     }
     if (!is_urgent) {
-        m->barrier.calm_until = env_now(m->loop) + CALM_MS * ENV_MS;
+        m->barrier.calm_until = env_after(m->loop, CALM_TIME);
     }
     env_log(m->loop, next.state >= BARRIER_LIFTED ? ENV_WARN : ENV_INFO,
             "barrier: server_id=%" PRIu32 " state=%s order=%" PRIu32, server_id,
@@ -111,8 +114,8 @@ static void barrier_note_unproven(struct monitor *m)
     uint32_t id = feeds_followed(monitor_feeds(m));
     if (!id || state_mode(state) != MODE_MANAGED || !servers_has_gate(state, id) ||
         monitor_has_proven_barrier(m)) {
-        m->barrier.unproven_since = 0;
-    } else if (!m->barrier.unproven_since) {
+        m->barrier.unproven_since = INSTANT_NONE;
+    } else if (!time_is_set(m->barrier.unproven_since)) {
         m->barrier.unproven_since = env_now(m->loop);
     }
 }
@@ -120,8 +123,8 @@ static void barrier_note_unproven(struct monitor *m)
 static void barrier_note_guardless(struct monitor *m)
 {
     if (feeds_report(monitor_feeds(m), servers_source_id(cluster_state(m->cluster))).is_known) {
-        m->barrier.guardless_since = 0;
-    } else if (!m->barrier.guardless_since) {
+        m->barrier.guardless_since = INSTANT_NONE;
+    } else if (!time_is_set(m->barrier.guardless_since)) {
         m->barrier.guardless_since = env_now(m->loop);
     }
 }
@@ -188,13 +191,15 @@ struct barrier_report monitor_get_barrier(const struct monitor *m, uint32_t serv
     struct barrier_facts facts = barrier_collect(m, server_id);
     struct barrier b = servers_barrier(cluster_state(m->cluster), server_id);
     bool may_hold = barrier_may_be_armed(b) || b.state == BARRIER_DISARMING;
-    uint64_t since = monitor_has_proven_barrier(m) ? 0 : m->barrier.unproven_since;
+    struct instant since = monitor_has_proven_barrier(m) ? INSTANT_NONE : m->barrier.unproven_since;
     return (struct barrier_report){
         .state = b.state,
         .guard = facts.guard,
-        .holds_commits = facts.guard.is_known ? facts.guard.held_ms >= HELD_MS : may_hold,
+        .holds_commits = facts.guard.is_known ? facts.guard.held_ms >= duration_ms(HELD_TIME)
+                                              : may_hold,
         .is_settled = barrier_is_settled(b, &facts),
-        .unproven_s = since ? (env_now(m->loop) - since) / ENV_S : 0};
+        .unproven_for = time_is_set(since) ? duration_whole_s(env_since(m->loop, since))
+                                           : DURATION_ZERO};
 }
 
 struct barrier_report monitor_wish_for_barrier(struct monitor *m, uint32_t server_id,
@@ -202,15 +207,16 @@ struct barrier_report monitor_wish_for_barrier(struct monitor *m, uint32_t serve
 {
     struct wish *slot = m->barrier.wishes;
     for (struct wish *w = slot; w < m->barrier.wishes + WISHES_MAX; w++) {
-        if (w->server_id == server_id || (slot->server_id != server_id && w->until < slot->until)) {
+        if (w->server_id == server_id ||
+            (slot->server_id != server_id && time_lt(w->until, slot->until))) {
             slot = w;
         }
     }
-    *slot = (struct wish){server_id, wish, env_now(m->loop) + WISH_MS * ENV_MS};
+    *slot = (struct wish){server_id, wish, env_after(m->loop, WISH_TIME)};
     monitor_tend_barriers(m);
     struct barrier_report report = monitor_get_barrier(m, server_id);
     if (report.is_settled) {
-        slot->until = 0; /* it must not undo what the next command does */
+        slot->until = INSTANT_NONE; /* it must not undo what the next command does */
     }
     return report;
 }

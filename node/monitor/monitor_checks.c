@@ -8,9 +8,9 @@
 
 #include <string.h>
 
-/* Seconds between two complete checks, and after one that left the verdict unknown. */
-constexpr int CHECK_EVERY_S = 60;
-constexpr int CHECK_AGAIN_S = 1;
+/* The time between two complete checks, and after one that left the verdict unknown. */
+constexpr struct duration CHECK_EVERY = SECONDS(60);
+constexpr struct duration CHECK_AGAIN_TIME = SECONDS(1);
 
 /* A setting that has changed may have its old value again at the next sample, which would then see
  * no change. So that sample has to start another check. */
@@ -58,7 +58,7 @@ static void finish_check(struct monitor *m)
     for (size_t i = 0; i < m->last.n; i++) {
         complete = complete && !check_is_missing(&m->last.results[i], DANGER_COMMITS);
     }
-    m->check_at = env_now(m->loop) + (complete ? CHECK_EVERY_S : CHECK_AGAIN_S) * ENV_S;
+    m->check_at = env_after(m->loop, complete ? CHECK_EVERY : CHECK_AGAIN_TIME);
     monitor_answer_requests(m, MONITOR_CHECK, REQUEST_SENT,
                             &(struct monitor_answer){.checks = &m->last});
 }
@@ -135,13 +135,13 @@ void monitor_begin_check(struct monitor *m)
 {
     const struct state *state = cluster_state(m->cluster);
     struct source_status link = monitor_link(m);
-    uint64_t give_up_ms = setting_number(state, SETTING_ID_give_up_after) * 1000;
+    struct duration give_up_time = setting_duration(state, SETTING_ID_give_up_after);
     setting_checks_begin(&m->running, client_dialect(m->client), 0, false);
     m->running.has_gate = servers_has_gate(state, servers_source_id(state));
     m->running.waived = state_policy(state).waived;
     /* the operator has chosen a shorter timeout */
-    if (give_up_ms && give_up_ms < m->running.least_ms) {
-        m->running.least_ms = give_up_ms;
+    if (time_is_set(give_up_time) && time_lt(give_up_time, MILLISECONDS(m->running.least_ms))) {
+        m->running.least_ms = duration_ms(give_up_time);
     }
     /* The check demands REPLICATION MASTER ADMIN only while commits are protected. To give
      * this privilege, an operator runs a GRANT. The GRANT waits for an ACK, and a source that is

@@ -26,15 +26,18 @@ enum probe_step {
     STEP_RETURNED /* COMMIT has returned, and the probe is not in the stream yet */
 };
 
-/* Times are ns of the loop's clock; 0: never. */
+/* A time of 0 means never. */
 struct monitor_probe {
     struct client *client;
     char user[PROBE_NAME_SIZE], savepoint[PROBE_NAME_SIZE];
-    uint64_t link_since; /* since_wall of the link when the connection was opened */
+    struct wall_time link_since; /* since_wall of the link when the connection was opened */
     enum probe_step step;
-    uint64_t sent_at, next_at, round_trip;
-    uint64_t began_at, took; /* of the present probe, and of the last one that has committed */
-    uint64_t wanted_since, proved_at, proved_wall;
+    struct instant sent_at, next_at;
+    struct duration round_trip;
+    struct instant began_at;
+    struct duration took; /* of the present probe, and of the last one that has committed */
+    struct instant wanted_since, proved_at;
+    struct wall_time proved_wall;
     struct gtid_set *proved_held; /* what we held at proved_at, or else before the first probe */
     unsigned good_in_a_row;
     unsigned abandoned; /* statements that were given up since the last good probe */
@@ -47,13 +50,14 @@ struct monitor_probe {
 struct monitor_sessions {
     struct client *client;
     struct env_addr address;
-    uint64_t next_at; /* of the next login, or of the statement that keeps the connection alive */
-    uint64_t waits_since;       /* for the login, or for an answer; 0: it does not */
-    uint64_t hung_since;        /* see source_note_hung; 0: the source is not hung */
-    bool is_privileged;         /* the connection has the failover account */
-    uint64_t asked_at, seen_at; /* of the last process list */
-    bool was_unproved;          /* it was asked for because a proof was overdue */
-    uint64_t holder_id;         /* see struct process_context */
+    /* of the next login, or of the statement that keeps the connection alive */
+    struct instant next_at;
+    struct instant waits_since;       /* for the login, or for an answer; 0: it does not */
+    struct instant hung_since;        /* see source_note_hung; 0: the source is not hung */
+    bool is_privileged;               /* the connection has the failover account */
+    struct instant asked_at, seen_at; /* of the last process list */
+    bool was_unproved;                /* it was asked for because a proof was overdue */
+    uint64_t holder_id;               /* see struct process_context */
     struct process_summary seen;
 };
 
@@ -63,19 +67,19 @@ enum lock_step { LOCK_SESSION, LOCK_START, LOCK_END, LOCK_ROLLBACK, LOCK_BINLOG 
 struct monitor_lock {
     struct client *client;
     enum lock_step step;
-    uint64_t open_at; /* when the connection may be opened */
-    uint64_t sent_at, passed_at, locked_since;
-    uint64_t binlog_took; /* if LOCK_BINLOG has been answered since the last tick */
+    struct instant open_at; /* when the connection may be opened */
+    struct instant sent_at, passed_at, locked_since;
+    struct duration binlog_took; /* if LOCK_BINLOG has been answered since the last tick */
     bool cannot_ask_binlog;
 };
 
 /* The source's counters and variables that describe its clients, as of the last sample. */
 struct monitor_load {
-    uint32_t server_id; /* of the source that was measured */
-    uint64_t asked_at;  /* of the first query for the counters that has had no answer */
-    uint64_t sampled_at, committed_at;
-    uint64_t received_at;  /* when the link last got a transaction, or a part of a large one */
-    uint64_t abandoned_at; /* when a LOCK_BINLOG was last given up */
+    uint32_t server_id;      /* of the source that was measured */
+    struct instant asked_at; /* of the first query for the counters that has had no answer */
+    struct instant sampled_at, committed_at;
+    struct instant received_at; /* when the link last got a transaction, or a part of a large one */
+    struct instant abandoned_at; /* when a LOCK_BINLOG was last given up */
     uint64_t commits, writes, refusals, running, fewest_running, connected, max_connections;
     uint64_t new_commits, new_writes; /* since the sample before */
     bool has_refused; /* a login since the sample before, because of max_connections */
@@ -87,13 +91,13 @@ constexpr int WISHES_MAX = REJOINS_MAX + 4; /* at one time; a further one displa
 
 struct monitor_barrier {
     bool is_proposing;
-    uint64_t calm_until;      /* until then, only urgent changes are proposed */
-    uint64_t unproven_since;  /* see struct barrier_report; 0: it is proven, or not wanted */
-    uint64_t guardless_since; /* 0: the guard of the source is connected */
+    struct instant calm_until;      /* until then, only urgent changes are proposed */
+    struct instant unproven_since;  /* see struct barrier_report; 0: it is proven, or not wanted */
+    struct instant guardless_since; /* 0: the guard of the source is connected */
     struct wish {
         uint32_t server_id;
         enum barrier_wish wish;
-        uint64_t until;
+        struct instant until;
     } wishes[WISHES_MAX];
     /* The barrier that the present probe tests, and the one that was tested last. 0: none. */
     uint32_t testing_server, testing_order, tested_server, tested_order;
@@ -111,22 +115,22 @@ struct monitor {
     struct client *client;
     /* The address that the client is connected to, and that the counters in `loss` belong to. */
     char address[SOURCE_ADDRESS_SIZE];
-    uint64_t retry_at; /* when the connection may be opened again, ns */
+    struct instant retry_at; /* when the connection may be opened again */
     char error[512];
     uint16_t error_code;
 
     /* the check that is under way, and the last complete one */
     struct setting_checks running, last;
-    bool checking;       /* a check is under way: `running` */
-    bool has_new_grants; /* global privileges apply only to a new session */
-    bool answering;      /* the check waits for the answer to a statement */
-    uint64_t check_at;   /* when the next check is due, ns */
+    bool checking;           /* a check is under way: `running` */
+    bool has_new_grants;     /* global privileges apply only to a new session */
+    bool answering;          /* the check waits for the answer to a statement */
+    struct instant check_at; /* when the next check is due */
     /* Statements of checks that were given up since the last commit. Each may still occupy a
      * connection of the source, so no routine check begins before check_after. */
     unsigned abandoned;
-    uint64_t check_after;
-    uint64_t checked_wall;
-    uint64_t link_since; /* since_wall of the link when it was checked last */
+    struct instant check_after;
+    struct wall_time checked_wall;
+    struct wall_time link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;
     uint32_t variables_crc; /* of the last answer to SOURCE_VARIABLES_QUERY */
     /* MySQL: the last gtid_purged of the source of era purged_era; may be NULL */
@@ -142,7 +146,7 @@ struct monitor {
     struct source_activity activity;
 
     struct source_counters counters;
-    uint64_t answered_at; /* when the last sample or check was answered, ns */
+    struct instant answered_at; /* when the last sample or check was answered */
     struct loss loss;
     /* The GTIDs that we held at the last sample in which everything was protected. NULL: unknown,
      * or too large. */
@@ -152,19 +156,21 @@ struct monitor {
     struct gtid_set *window_target;
     bool stopped_here; /* an operator has stopped the link since `held` was recorded */
     bool off_seen;     /* semi-sync was off at the last sample */
-    /* Commits wait, and none has got its ACK since stuck_since (ns), when the source's counter was
+    /* Commits wait, and none has got its ACK since stuck_since, when the source's counter was
      * stuck_yes_tx. */
-    uint64_t stuck_since, stuck_yes_tx;
-    uint64_t renewed_at; /* when the link was last told to reconnect because of that */
-    /* Since when commits have waited while no replica is registered, ns. 0: none waits. */
-    uint64_t hanging_since;
-    /* The source's redo log has waited for its disk since redo_since (ns; 0: it does not wait),
-     * when its counter was redo_synced. */
-    uint64_t redo_since, redo_synced;
-    uint64_t redo_wait_s;     /* the length of that wait at the last sample */
-    uint64_t redo_interval_s; /* innodb_flush_log_at_timeout */
-    uint64_t old_dumps;       /* how many dumps of earlier leaders the source has */
-    uint64_t killed_dump;     /* the connection id in our last KILL of one */
+    struct instant stuck_since;
+    uint64_t stuck_yes_tx;
+    struct instant renewed_at; /* when the link was last told to reconnect because of that */
+    /* Since when commits have waited while no replica is registered. 0: none waits. */
+    struct instant hanging_since;
+    /* The source's redo log has waited for its disk since redo_since (0: it does not wait), when
+     * its counter was redo_synced. */
+    struct instant redo_since;
+    uint64_t redo_synced;
+    struct duration redo_wait;     /* the length of that wait at the last sample */
+    struct duration redo_interval; /* innodb_flush_log_at_timeout */
+    uint64_t old_dumps;            /* how many dumps of earlier leaders the source has */
+    uint64_t killed_dump;          /* the connection id in our last KILL of one */
     /* number of samples in a row with other semi-sync clients, and without */
     unsigned others_for, alone_for;
     /* The cluster has met its first source, and has not been its only semi-sync client yet. */
@@ -173,12 +179,13 @@ struct monitor {
     unsigned proposals;
 
     /* bytes that the link was behind at the last tick, and the time of it */
-    uint64_t behind, behind_at;
+    uint64_t behind;
+    struct instant behind_at;
     double rate; /* bytes per second by which the link catches up */
 
     /* judged: this node has made a verdict. protected: the result of the last verdict. */
     bool judged, protected;
-    uint64_t judged_since;
+    struct wall_time judged_since;
 };
 
 /* ---- monitor.c */
@@ -229,7 +236,7 @@ uint64_t monitor_count_old_dumps(struct monitor *m, int status, const struct res
 
 void monitor_tend_probe(struct monitor *m); /* each second */
 /* Gives up the probe that is under way, without a verdict. The next one begins after `pause_s`. */
-void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why);
+void monitor_cancel_probe(struct monitor *m, struct duration pause, const char *why);
 void monitor_forget_proof(struct monitor *m);
 bool monitor_returns_early(const struct monitor *m);
 

@@ -22,15 +22,15 @@
 #include <stdio.h>
 
 /* time limit of a statement; one that is given up may keep its connection */
-constexpr int ANSWER_S = 60;
-constexpr int RETRY_S = 5; /* after a lost connection */
-constexpr int REFUSED_S = 60;
+constexpr struct duration ANSWER_TIME = SECONDS(60);
+constexpr struct duration RETRY_TIME = SECONDS(5); /* after a lost connection */
+constexpr struct duration REFUSED_TIME = SECONDS(60);
 /* the longest pause between statements, within the session's wait_timeout */
-constexpr int ALIVE_S = 20;
-constexpr int QUIET_S = 1;
+constexpr struct duration ALIVE_TIME = SECONDS(20);
+constexpr struct duration QUIET_TIME = SECONDS(1);
 /* ticks have seen a longer wait, unless this node itself was suspended */
-constexpr int TOOK_MAX_S = 2;
-constexpr int VALID_S = 5; /* the age at which a passed test is void */
+constexpr struct duration TOOK_MAX = SECONDS(2);
+constexpr struct duration VALID_TIME = SECONDS(5); /* the age at which a passed test is void */
 constexpr int ER_LOCK_TIMEOUT = 1205;
 
 static void lock_test_answered(void *owner, int status, const struct result *r);
@@ -49,22 +49,22 @@ static void lock_test_send(struct monitor *m, enum lock_step step)
     }
     t->step = step;
     t->sent_at = env_now(m->loop);
-    client_query(t->client, sql, ANSWER_S * ENV_S, lock_test_answered);
+    client_query(t->client, sql, ANSWER_TIME, lock_test_answered);
 }
 
 static void lock_test_time_binlog(struct monitor *m)
 {
     const struct source_activity *a = &m->activity;
     if (!a->probes && !a->sessions.sees_others && !m->lock.cannot_ask_binlog &&
-        m->load.committed_at >= m->load.abandoned_at) {
+        time_ge(m->load.committed_at, m->load.abandoned_at)) {
         lock_test_send(m, LOCK_BINLOG);
     }
 }
 
-static void lock_test_give_up(struct monitor *m, unsigned pause_s)
+static void lock_test_give_up(struct monitor *m, struct duration pause)
 {
     monitor_forget_lock(m);
-    m->lock.open_at = env_now(m->loop) + pause_s * ENV_S;
+    m->lock.open_at = env_after(m->loop, pause);
 }
 
 static void lock_test_answered(void *owner, int status, const struct result *r)
@@ -73,14 +73,14 @@ static void lock_test_answered(void *owner, int status, const struct result *r)
     struct monitor_lock *t = &m->lock;
     if (t->step == LOCK_BINLOG) {
         t->cannot_ask_binlog = status != 0;
-        uint64_t took = env_now(m->loop) - t->sent_at;
-        t->binlog_took = took < TOOK_MAX_S * ENV_S ? took : TOOK_MAX_S * ENV_S;
+        struct duration took = env_since(m->loop, t->sent_at);
+        t->binlog_took = time_min(took, TOOK_MAX);
     } else if (status && t->step == LOCK_ROLLBACK && r->code == ER_LOCK_TIMEOUT) {
-        t->locked_since = t->locked_since ? t->locked_since : t->sent_at;
+        t->locked_since = time_is_set(t->locked_since) ? t->locked_since : t->sent_at;
     } else if (status) {
-        lock_test_give_up(m, REFUSED_S);
+        lock_test_give_up(m, REFUSED_TIME);
     } else if (t->step == LOCK_ROLLBACK) {
-        t->locked_since = 0;
+        t->locked_since = INSTANT_NONE;
         t->passed_at = env_now(m->loop);
         lock_test_time_binlog(m);
     } else {
@@ -97,7 +97,7 @@ static void lock_test_failed(void *owner, uint16_t code, const char *why)
 {
     struct monitor *m = owner;
     env_log(m->loop, ENV_DEBUG, "source: cannot test for a global lock code=%u: %s", code, why);
-    lock_test_give_up(m, code == ER_ACCESS_DENIED ? REFUSED_S : RETRY_S);
+    lock_test_give_up(m, code == ER_ACCESS_DENIED ? REFUSED_TIME : RETRY_TIME);
 }
 
 void monitor_forget_lock(struct monitor *m)
@@ -115,25 +115,27 @@ void monitor_tend_lock(struct monitor *m, struct source_activity *activity)
                                                   .failed = lock_test_failed};
     struct monitor_lock *t = &m->lock;
     struct source_status link = monitor_link(m);
-    uint64_t now = env_now(m->loop);
+    struct instant now = env_now(m->loop);
     bool awaits_binlog = t->client && t->step == LOCK_BINLOG && !client_idle(t->client);
-    activity->binlog_s = ((awaits_binlog ? now - t->sent_at : t->binlog_took) + ENV_S / 2) / ENV_S;
-    t->binlog_took = 0;
+    activity->binlog_time = duration_whole_s(
+        time_add(awaits_binlog ? time_diff(now, t->sent_at) : t->binlog_took, MILLISECONDS(500)));
+    t->binlog_took = DURATION_ZERO;
     if (link.phase != SOURCE_STREAMING) {
         monitor_forget_lock(m);
     } else if (!t->client) {
         /* The monitor's own connection shows that the source accepts logins and statements. */
-        if (now >= t->open_at && activity->is_sampled && !link.is_hung) {
+        if (time_ge(now, t->open_at) && activity->is_sampled && !link.is_hung) {
             t->client = client_open(m->loop, &cluster_state(m->cluster)->source, m->cluster,
                                     &link.addr, &handler, m);
         }
-    } else if (client_idle(t->client) && (t->locked_since || activity->quiet_s >= QUIET_S ||
-                                          now - t->sent_at >= ALIVE_S * ENV_S)) {
-        lock_test_send(m, t->locked_since ? LOCK_ROLLBACK : LOCK_START);
+    } else if (client_idle(t->client) &&
+               (time_is_set(t->locked_since) || time_ge(activity->quiet_for, QUIET_TIME) ||
+                time_ge(time_diff(now, t->sent_at), ALIVE_TIME))) {
+        lock_test_send(m, time_is_set(t->locked_since) ? LOCK_ROLLBACK : LOCK_START);
     } else if (client_idle(t->client)) {
         lock_test_time_binlog(m);
     }
-    activity->is_locked = t->locked_since != 0;
-    activity->is_unlocked = !t->locked_since && t->passed_at &&
-                            now - t->passed_at < VALID_S * ENV_S;
+    activity->is_locked = time_is_set(t->locked_since);
+    activity->is_unlocked = !time_is_set(t->locked_since) && time_is_set(t->passed_at) &&
+                            time_lt(time_diff(now, t->passed_at), VALID_TIME);
 }

@@ -27,11 +27,14 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int PAUSE_S = 2;         /* between probes; the next tick makes it three seconds */
-constexpr int DENIED_PAUSE_S = 30; /* after a refused login, which the source may log */
-constexpr int ANSWER_S = 15;
+/* between probes; the next tick makes it three seconds */
+constexpr struct duration PAUSE = SECONDS(2);
+/* after a refused login, which the source may log */
+constexpr struct duration DENIED_PAUSE = SECONDS(30);
+constexpr struct duration ANSWER_TIME = SECONDS(15);
 constexpr int ANSWER_DOUBLINGS = 12;
-constexpr int ARRIVAL_S = 60;      /* for a probe that has returned to arrive in the stream */
+/* for a probe that has returned to arrive in the stream */
+constexpr struct duration ARRIVAL_TIME = SECONDS(60);
 constexpr int GOOD_TO_RECOVER = 3; /* good probes in a row that end the verdict of an early one */
 
 static bool probe_is_enabled(const struct monitor *m)
@@ -61,20 +64,21 @@ static void probe_store_early_server(struct monitor *m, uint32_t server_id)
 
 /* ---- results ---- */
 
-static void probe_finish(struct monitor *m, unsigned pause_s, const char *obstacle)
+static void probe_finish(struct monitor *m, struct duration pause, const char *obstacle)
 {
     struct monitor_probe *p = &m->probe;
     snprintf(p->obstacle, sizeof p->obstacle, "%s", obstacle);
     source_forget_probe(m->source);
-    p->took = p->step == STEP_COMMIT && !obstacle[0] ? env_now(m->loop) - p->began_at : 0;
+    p->took = p->step == STEP_COMMIT && !obstacle[0] ? env_since(m->loop, p->began_at)
+                                                     : DURATION_ZERO;
     p->step = STEP_IDLE;
-    p->next_at = env_now(m->loop) + pause_s * ENV_S;
+    p->next_at = env_after(m->loop, pause);
     p->lacks_account = p->cannot_write = false;
 }
 
-void monitor_cancel_probe(struct monitor *m, unsigned pause_s, const char *why)
+void monitor_cancel_probe(struct monitor *m, struct duration pause, const char *why)
 {
-    probe_finish(m, pause_s, why);
+    probe_finish(m, pause, why);
     client_free(&m->probe.client); /* the source rolls back an open transaction */
 }
 
@@ -88,7 +92,7 @@ static void probe_remember_held(struct monitor *m)
 static void probe_note_good(struct monitor *m)
 {
     struct monitor_probe *p = &m->probe;
-    probe_finish(m, PAUSE_S, "");
+    probe_finish(m, PAUSE, "");
     source_note_probe_returned(m->source);
     p->is_logged = true;
     p->abandoned = 0;
@@ -104,12 +108,12 @@ static void probe_note_good(struct monitor *m)
 static void probe_note_early(struct monitor *m)
 {
     if (monitor_end_barrier_test(m, false)) {
-        probe_finish(m, 0, "the probe passed the barrier before its position");
+        probe_finish(m, DURATION_ZERO, "the probe passed the barrier before its position");
         return; /* the next probe tests semi-sync */
     }
     m->probe.good_in_a_row = 0;
-    m->check_at = 0; /* the check may find the cause */
-    probe_finish(m, PAUSE_S, "the probe returned before its ACK");
+    m->check_at = INSTANT_NONE; /* the check may find the cause */
+    probe_finish(m, PAUSE, "the probe returned before its ACK");
     probe_store_early_server(m, servers_source_id(cluster_state(m->cluster)));
 }
 
@@ -123,8 +127,8 @@ static void probe_judge_returned(struct monitor *m)
     if (progress >= PROBE_RECEIVED || (progress == PROBE_EXPECTED && m->probe.is_logged)) {
         probe_note_early(m);
     } else if (progress == PROBE_UNKNOWN ||
-               env_now(m->loop) - m->probe.sent_at > ARRIVAL_S * ENV_S) {
-        monitor_cancel_probe(m, PAUSE_S, "the probe has not arrived in the binlog");
+               time_gt(env_since(m->loop, m->probe.sent_at), ARRIVAL_TIME)) {
+        monitor_cancel_probe(m, PAUSE, "the probe has not arrived in the binlog");
     }
 }
 
@@ -189,7 +193,7 @@ static void probe_send(struct monitor *m, enum probe_step step)
             PROBE_DATABASE, d.probe_table);
         break;
     case STEP_BEGIN:
-        p->round_trip = UINT64_MAX;
+        p->round_trip = DURATION_MAX;
         p->began_at = env_now(m->loop);
         buf_str(&sql, "START TRANSACTION");
         break;
@@ -207,14 +211,15 @@ static void probe_send(struct monitor *m, enum probe_step step)
         buf_printf(&sql, "SAVEPOINT %s", p->savepoint);
         break;
     default:
-        source_expect_probe(m->source, p->savepoint, p->round_trip / 1000, monitor_returns_early(m),
+        source_expect_probe(m->source, p->savepoint, p->round_trip, monitor_returns_early(m),
                             monitor_begin_barrier_test(m));
         buf_str(&sql, "COMMIT");
         break;
     }
     p->step = step;
     p->sent_at = env_now(m->loop);
-    client_query(p->client, buf_cstr(&sql), ANSWER_S * ENV_S << p->abandoned, probe_answered);
+    client_query(p->client, buf_cstr(&sql), duration_mul(ANSWER_TIME, 1ull << p->abandoned),
+                 probe_answered);
 }
 
 /* MySQL aborts if it cannot write its binlog. MariaDB keeps running, and fails each commit. */
@@ -230,15 +235,15 @@ static void probe_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     struct monitor_probe *p = &m->probe;
-    uint64_t took = env_now(m->loop) - p->sent_at;
+    struct duration took = env_since(m->loop, p->sent_at);
     const char *obstacle = status ? r->message : probe_find_obstacle(m);
-    p->round_trip = took < p->round_trip ? took : p->round_trip;
+    p->round_trip = time_min(took, p->round_trip);
     if (!obstacle && p->step == STEP_REQUIREMENTS && !r->nrows) {
         obstacle = "the probe needs binlog_format = ROW, and InnoDB for its table";
     }
     if (obstacle) {
         bool cannot_write = status && error_is_of_disk(r->code);
-        monitor_cancel_probe(m, PAUSE_S, obstacle);
+        monitor_cancel_probe(m, PAUSE, obstacle);
         p->cannot_write = cannot_write;
     } else if (p->step != STEP_COMMIT) {
         probe_send(m, p->step + 1);
@@ -263,10 +268,10 @@ static void probe_failed(void *owner, uint16_t code, const char *why)
         client_free(&m->probe.client);
         return;
     }
-    if (env_now(m->loop) - m->probe.sent_at >= ANSWER_S * ENV_S && m->probe.step > STEP_LOGIN) {
+    if (time_ge(env_since(m->loop, m->probe.sent_at), ANSWER_TIME) && m->probe.step > STEP_LOGIN) {
         m->probe.abandoned += m->probe.abandoned < ANSWER_DOUBLINGS;
     }
-    monitor_cancel_probe(m, code == ER_ACCESS_DENIED ? DENIED_PAUSE_S : PAUSE_S, why);
+    monitor_cancel_probe(m, code == ER_ACCESS_DENIED ? DENIED_PAUSE : PAUSE, why);
     m->probe.lacks_account = code == ER_ACCESS_DENIED;
 }
 
@@ -299,7 +304,7 @@ static void probe_begin(struct monitor *m)
     const char *obstacle = p->user[0] ? probe_find_obstacle(m)
                                       : "the cluster has no failover account";
     if (obstacle) {
-        monitor_cancel_probe(m, 0, obstacle);
+        monitor_cancel_probe(m, DURATION_ZERO, obstacle);
         p->lacks_account = !p->user[0];
     } else if (!p->client) {
         p->step = STEP_LOGIN;
@@ -311,7 +316,7 @@ static void probe_begin(struct monitor *m)
 
 void monitor_forget_proof(struct monitor *m)
 {
-    monitor_cancel_probe(m, 0, "");
+    monitor_cancel_probe(m, DURATION_ZERO, "");
     gtid_set_free(m->probe.proved_held);
     m->probe = (struct monitor_probe){};
 }
@@ -331,8 +336,8 @@ void monitor_tend_probe(struct monitor *m)
     }
     monitor_begin_probe_window(m);
     if (!probe_has_source(m)) {
-        monitor_cancel_probe(m, 0, "");
-        p->wanted_since = 0;
+        monitor_cancel_probe(m, DURATION_ZERO, "");
+        p->wanted_since = INSTANT_NONE;
         return;
     }
     if (!p->proved_held) {
@@ -343,16 +348,16 @@ void monitor_tend_probe(struct monitor *m)
         memcpy(user, login.user, sizeof user);
         explicit_bzero(&login, sizeof login);
     }
-    if (strcmp(user, p->user) != 0 || p->link_since != monitor_link(m).since_wall) {
-        monitor_cancel_probe(m, 0, "");
+    if (strcmp(user, p->user) != 0 || !time_eq(p->link_since, monitor_link(m).since_wall)) {
+        monitor_cancel_probe(m, DURATION_ZERO, "");
         memcpy(p->user, user, sizeof user);
         p->link_since = monitor_link(m).since_wall;
         p->is_logged = false;
     }
-    p->wanted_since = p->wanted_since ? p->wanted_since : env_now(m->loop);
+    p->wanted_since = time_is_set(p->wanted_since) ? p->wanted_since : env_now(m->loop);
     if (p->step == STEP_RETURNED) {
         probe_judge_returned(m);
-    } else if (p->step == STEP_IDLE && env_now(m->loop) >= p->next_at) {
+    } else if (p->step == STEP_IDLE && time_ge(env_now(m->loop), p->next_at)) {
         probe_begin(m);
     }
 }
@@ -360,18 +365,22 @@ void monitor_tend_probe(struct monitor *m)
 struct proof_report monitor_get_proof(const struct monitor *m)
 {
     const struct monitor_probe *p = &m->probe;
-    uint64_t now = env_now(m->loop);
-    uint64_t tried_since = p->proved_at > p->wanted_since ? p->proved_at : p->wanted_since;
-    uint64_t age = p->step >= STEP_BEGIN && p->step <= STEP_COMMIT ? now - p->began_at : 0;
+    struct instant now = env_now(m->loop);
+    struct instant tried_since = time_max(p->proved_at, p->wanted_since);
+    struct duration age = p->step >= STEP_BEGIN && p->step <= STEP_COMMIT
+                              ? time_diff(now, p->began_at)
+                              : DURATION_ZERO;
     return (struct proof_report){
-        .latency_ms = (age > p->took ? age : p->took) / ENV_MS,
-        .commit_ms = p->step == STEP_COMMIT ? (now - p->sent_at) / ENV_MS : 0,
+        .latency = duration_whole_ms(time_max(age, p->took)),
+        .commit_time = p->step == STEP_COMMIT ? duration_whole_ms(time_diff(now, p->sent_at))
+                                              : DURATION_ZERO,
         .is_enabled = probe_is_enabled(m),
         .returns_early = monitor_returns_early(m),
         .cannot_write = p->cannot_write,
-        .has_proof = p->proved_at != 0,
-        .age_s = (now - p->proved_at) / ENV_S,
-        .unproved_s = p->wanted_since ? (now - tried_since) / ENV_S : 0,
+        .has_proof = time_is_set(p->proved_at),
+        .age = duration_whole_s(time_diff(now, p->proved_at)),
+        .unproved_for = time_is_set(p->wanted_since) ? duration_whole_s(time_diff(now, tried_since))
+                                                     : DURATION_ZERO,
         .obstacle = p->obstacle[0]             ? p->obstacle
                     : p->step == STEP_RETURNED ? "the probe has not arrived in the binlog"
                                                : "the probe has not returned",

@@ -56,8 +56,8 @@ void monitor_ask(struct monitor *m, enum monitor_question question, monitor_done
 {
     m->requests = MEM_NEW(struct monitor_request, .next = m->requests, .question = question,
                           .state = REQUEST_WAITS, .done = done, .arg = arg);
-    if (question != MONITOR_GTIDS) {  /* MONITOR_GTIDS waits for the next regular tick */
-        env_timer_start(&m->tick, 0); /* `done` must not be called inside this call */
+    if (question != MONITOR_GTIDS) { /* MONITOR_GTIDS waits for the next regular tick */
+        env_timer_start(&m->tick, DURATION_ZERO); /* `done` must not be called inside this call */
     }
 }
 
@@ -74,8 +74,8 @@ void monitor_switch_semi_sync_off(struct monitor *m)
 {
     char sql[128];
     struct dialect dialect = client_dialect(m->client);
-    constexpr int RELEASE_S = 10; /* for the command to change the mode */
-    monitor_cancel_probe(m, RELEASE_S, "the source is being released");
+    constexpr struct duration RELEASE_TIME = SECONDS(10); /* for the command to change the mode */
+    monitor_cancel_probe(m, RELEASE_TIME, "the source is being released");
     monitor_mark_sent(m, MONITOR_SEMI_SYNC_OFF);
     snprintf(sql, sizeof sql, "SET %s rpl_semi_sync_%s_enabled = OFF", dialect.lasting_scope,
              dialect.has_builtin_semi_sync || m->counters.master ? "master" : "source");

@@ -24,9 +24,8 @@
     " OR Variable_name IN ('Threads_running', 'Threads_connected', 'Connection_errors_max_connections', 'Binlog_commits', 'Binlog_cache_use', 'Binlog_stmt_cache_use', 'Com_insert', 'Com_update', 'Com_delete')"
 /* clang-format on */
 
-/* seconds; if commits wait at the source for so long and none gets its ACK, the link
- * reconnects */
-constexpr int STUCK_S = 5;
+/* if commits wait at the source for so long and none gets its ACK, the link reconnects */
+constexpr struct duration STUCK_TIME = SECONDS(5);
 
 /* ---- settings that describe the binlog ---- */
 
@@ -56,11 +55,11 @@ static void variables_answered(void *owner, int status, const struct result *r)
     const char *interval = status ? nullptr
                                   : source_variables_answered(r, "innodb_flush_log_at_timeout");
     if (interval) {
-        m->redo_interval_s = strtoull(interval, nullptr, 10);
+        m->redo_interval = SECONDS(strtoull(interval, nullptr, 10));
     }
     if (!status && checksum_of_values(r) != m->variables_crc) {
         m->variables_crc = checksum_of_values(r);
-        m->check_at = 0;
+        m->check_at = INSTANT_NONE;
     }
     if (!status) {
         monitor_note_variables(m, r);
@@ -151,11 +150,12 @@ static void source_gtids_answered(void *owner, int status, const struct result *
 static void renew_stuck_link(struct monitor *m)
 {
     const struct source_counters *c = &m->counters;
-    uint64_t now = env_now(m->loop);
+    struct instant now = env_now(m->loop);
     if (!c->waiting || !c->clients || c->yes_tx != m->stuck_yes_tx) {
         m->stuck_since = now;
         m->stuck_yes_tx = c->yes_tx;
-    } else if (now - m->stuck_since >= STUCK_S * ENV_S && now - m->renewed_at >= STUCK_S * ENV_S) {
+    } else if (time_ge(time_diff(now, m->stuck_since), STUCK_TIME) &&
+               time_ge(time_diff(now, m->renewed_at), STUCK_TIME)) {
         m->renewed_at = now;
         source_reconnect(m->source);
     }
@@ -164,18 +164,20 @@ static void renew_stuck_link(struct monitor *m)
 static void watch_redo_log(struct monitor *m)
 {
     const struct source_counters *c = &m->counters;
-    if (!c->redo_unsynced || !m->redo_since || c->redo_synced != m->redo_synced) {
-        m->redo_since = c->redo_unsynced ? m->answered_at : 0;
+    if (!c->redo_unsynced || !time_is_set(m->redo_since) || c->redo_synced != m->redo_synced) {
+        m->redo_since = c->redo_unsynced ? m->answered_at : INSTANT_NONE;
         m->redo_synced = c->redo_synced;
     }
-    m->redo_wait_s = m->redo_since ? (m->answered_at - m->redo_since) / ENV_S : 0;
+    m->redo_wait = time_is_set(m->redo_since)
+                       ? duration_whole_s(time_diff(m->answered_at, m->redo_since))
+                       : DURATION_ZERO;
 }
 
 static void counters_answered(void *owner, int status, const struct result *r)
 {
     struct monitor *m = owner;
     const struct gtid_set *held;
-    m->load.asked_at = 0;
+    m->load.asked_at = INSTANT_NONE;
     if (status) {
         m->counters = (struct source_counters){};
     } else {
@@ -186,7 +188,8 @@ static void counters_answered(void *owner, int status, const struct result *r)
         m->counters.waiting += !m->counters.waiting &&
                                monitor_get_barrier(m, source_id).holds_commits;
         if (m->counters.yes_tx != m->stuck_yes_tx) { /* the source commits again */
-            m->check_after = m->abandoned = 0;
+            m->check_after = INSTANT_NONE;
+            m->abandoned = 0;
         }
         m->answered_at = env_now(m->loop);
         watch_redo_log(m);
@@ -197,10 +200,10 @@ static void counters_answered(void *owner, int status, const struct result *r)
     renew_stuck_link(m);
     /* The source counts a replica that has fallen silent until its connection times out. */
     bool expects_ack = m->counters.clients && (state_acknowledges(cluster_state(m->cluster)) ||
-                                               m->stuck_since >= m->answered_at);
+                                               time_ge(m->stuck_since, m->answered_at));
     if (!m->counters.waiting || expects_ack) {
-        m->hanging_since = 0;
-    } else if (!m->hanging_since) {
+        m->hanging_since = INSTANT_NONE;
+    } else if (!time_is_set(m->hanging_since)) {
         m->hanging_since = env_now(m->loop);
     }
     if ((m->counters.on || monitor_has_proven_barrier(m)) &&
@@ -214,6 +217,6 @@ static void counters_answered(void *owner, int status, const struct result *r)
 
 void monitor_begin_sample(struct monitor *m)
 {
-    m->load.asked_at = m->load.asked_at ? m->load.asked_at : env_now(m->loop);
+    m->load.asked_at = time_is_set(m->load.asked_at) ? m->load.asked_at : env_now(m->loop);
     monitor_query(m, COUNTERS_QUERY LOAD_COUNTERS, counters_answered);
 }

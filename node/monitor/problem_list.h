@@ -8,6 +8,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
 #define HOLDFAST_NODE_MONITOR_PROBLEM_LIST_H
 
+#include "protocol/base/time.h"
 #include "protocol/admin/problem_kinds.h"
 #include "protocol/policy/findings.h"
 #include "protocol/policy/setting_checks.h"
@@ -31,9 +32,9 @@ struct problem {
     /* The thing that has the problem: "db1:3306", "node 2", "cluster". Kind and subject identify a
      * problem while it lasts, so the subject must not contain a value that changes. */
     char *subject;
-    /* When it began, in microseconds since 1970. Leave it 0 unless a better time is known than that
-     * at which the problem was first found. */
-    uint64_t since;
+    /* When it began. Leave it 0 unless a better time is known than that at which the problem was
+     * first found. */
+    struct wall_time since;
     char *text;         /* what is wrong: in lower case, without a full stop and without advice */
     const char *action; /* what to do: a constant that begins with a capital, without a full stop */
     char *own_action;   /* `action`, if it is no constant; see problem_advise_on_check */

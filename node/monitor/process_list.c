@@ -11,7 +11,7 @@
 #include <strings.h>
 
 /* a global lock may be this much older than the first sign of it */
-constexpr int LOCK_NOTICED_S = 4;
+constexpr struct duration LOCK_NOTICED_TIME = SECONDS(4);
 
 enum list_column { ID, USER, HOST, DATABASE, COMMAND, SECONDS, STATE, STATEMENT };
 
@@ -122,21 +122,23 @@ static struct blocker session_as_blocker(const struct result *list, size_t row, 
 /* The list does not show who has a lock. But the holder has usually been idle since it took the
  * lock, so the guess is the session whose age is nearest to the lock's. An earlier guess stays. */
 static struct blocker find_lock_holder(const struct result *list, uint64_t holder_id,
-                                       uint64_t guessed_id, uint64_t lock_s)
+                                       uint64_t guessed_id, struct duration lock_time)
 {
     struct blocker guess = {};
-    uint64_t nearest = UINT64_MAX;
+    struct duration nearest = DURATION_MAX;
     for (size_t row = 0; row < list->nrows; row++) {
-        uint64_t id = cell_number(list, row, ID), seconds = cell_number(list, row, SECONDS);
+        uint64_t id = cell_number(list, row, ID);
+        struct duration duration = SECONDS(cell_number(list, row, SECONDS));
         enum activity activity = session_activity(list, row);
         if (holder_id ? id == holder_id : activity == TAKES_GLOBAL_LOCK) {
             return session_as_blocker(list, row, false);
         }
-        uint64_t distance = id == guessed_id   ? 0
-                            : seconds > lock_s ? 1 + seconds - lock_s
-                                               : 1 + lock_s - seconds;
-        if (activity == IS_OTHER && distance < nearest &&
-            (id == guessed_id || seconds <= lock_s + LOCK_NOTICED_S) &&
+        struct duration distance = id == guessed_id ? DURATION_ZERO
+                                   : time_gt(duration, lock_time)
+                                       ? time_sub(time_add(SECONDS(1), duration), lock_time)
+                                       : time_sub(time_add(SECONDS(1), lock_time), duration);
+        if (activity == IS_OTHER && time_lt(distance, nearest) &&
+            (id == guessed_id || time_le(duration, time_add(lock_time, LOCK_NOTICED_TIME))) &&
             !begins_with(cell(list, row, USER), "holdfast_")) {
             nearest = distance;
             guess = session_as_blocker(list, row, true);
@@ -170,19 +172,22 @@ static void find_busiest_account(struct process_summary *summary, const struct r
 
 /* Prefers the session that was followed before, and otherwise the oldest one. */
 static void note_committer(struct process_summary *summary, const struct process_summary *before,
-                           const struct result *list, size_t row, uint64_t elapsed_s)
+                           const struct result *list, size_t row, struct duration elapsed)
 {
-    uint64_t seconds = cell_number(list, row, SECONDS);
-    uint64_t commit_s = (before->commit_s ? before->commit_s : 1) + elapsed_s;
-    bool is_same = cell_number(list, row, ID) == before->committer.id && seconds > 1 &&
-                   seconds >= before->statement_s;
+    struct duration duration = SECONDS(cell_number(list, row, SECONDS));
+    struct duration commit_time =
+        time_add(time_is_set(before->commit_time) ? before->commit_time : SECONDS(1), elapsed);
+    bool is_same = cell_number(list, row, ID) == before->committer.id &&
+                   time_gt(duration, SECONDS(1)) && time_ge(duration, before->statement_time);
     summary->committers++;
-    summary->old_committers += seconds > 1;
-    summary->awaits_ack |= seconds && strcasestr(cell(list, row, STATE), "semi-sync ACK");
-    if (is_same || (!summary->commit_s && seconds >= summary->statement_s)) {
+    summary->old_committers += time_gt(duration, SECONDS(1));
+    summary->awaits_ack |= time_is_set(duration) &&
+                           strcasestr(cell(list, row, STATE), "semi-sync ACK");
+    if (is_same ||
+        (!time_is_set(summary->commit_time) && time_ge(duration, summary->statement_time))) {
         summary->committer = session_as_blocker(list, row, false);
-        summary->statement_s = seconds;
-        summary->commit_s = !is_same ? 0 : commit_s < seconds ? commit_s : seconds;
+        summary->statement_time = duration;
+        summary->commit_time = !is_same ? DURATION_ZERO : time_min(commit_time, duration);
     }
 }
 
@@ -193,7 +198,7 @@ bool process_list_summarize(struct process_summary *summary, const struct result
         return false;
     }
     const struct process_summary before = *summary;
-    uint64_t lock_s = context->locked_s, binlog_read_s = 0;
+    struct duration lock_time = context->locked_for, binlog_read_time = {};
     *summary = (struct process_summary){};
     for (size_t row = 0; row < list->nrows; row++) {
         enum activity activity = session_activity(list, row);
@@ -203,31 +208,32 @@ bool process_list_summarize(struct process_summary *summary, const struct result
         if (activity == IS_INTERNAL || (activity == IS_OTHER && !sql[0])) {
             continue;
         }
-        uint64_t seconds = cell_number(list, row, SECONDS);
-        if (statement_lists_binlog(sql) && seconds > binlog_read_s) {
-            binlog_read_s = seconds;
+        struct duration duration = SECONDS(cell_number(list, row, SECONDS));
+        if (statement_lists_binlog(sql) && time_gt(duration, binlog_read_time)) {
+            binlog_read_time = duration;
         }
         if (begins_with(cell(list, row, USER), PROBE_ACCOUNT) && !strcasecmp(sql, "COMMIT") &&
-            seconds > summary->probe_commit_s) {
-            summary->probe_commit_s = seconds;
+            time_gt(duration, summary->probe_commit_time)) {
+            summary->probe_commit_time = duration;
         }
         if (activity == IS_COMMITTING || (activity == ENDS_QUERY && !context->names_commit_stage)) {
-            note_committer(summary, &before, list, row, context->elapsed_s);
+            note_committer(summary, &before, list, row, context->elapsed);
         } else if (activity == IS_OTHER || activity == ENDS_QUERY) {
-            summary->old_writers += seconds > 1 && statement_writes(sql);
+            summary->old_writers += time_gt(duration, SECONDS(1)) && statement_writes(sql);
         } else if (activity == AWAITS_TABLE_LOCK) {
             summary->table_waiters += statement_writes(sql);
         } else if (activity == TAKES_GLOBAL_LOCK || statement_writes(sql)) {
             summary->global_waiters++;
-            lock_s = seconds > lock_s ? seconds : lock_s;
+            lock_time = time_max(duration, lock_time);
         }
     }
     /* On MariaDB, SHOW BINLOG EVENTS locks out commits, without a timeout. But one that is younger
      * than the probe is itself waiting for whatever holds up the probe. */
-    summary->probe_commit_s = binlog_read_s >= summary->probe_commit_s ? 0
-                                                                       : summary->probe_commit_s;
-    if (context->locked_s || summary->global_waiters) {
-        summary->holder = find_lock_holder(list, context->holder_id, before.holder.id, lock_s);
+    summary->probe_commit_time = time_ge(binlog_read_time, summary->probe_commit_time)
+                                     ? DURATION_ZERO
+                                     : summary->probe_commit_time;
+    if (time_is_set(context->locked_for) || summary->global_waiters) {
+        summary->holder = find_lock_holder(list, context->holder_id, before.holder.id, lock_time);
     }
     if (context->is_full) {
         find_busiest_account(summary, list);

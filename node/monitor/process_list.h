@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_NODE_MONITOR_PROCESS_LIST_H
 #define HOLDFAST_NODE_MONITOR_PROCESS_LIST_H
 
+#include "protocol/base/time.h"
 #include "protocol/wire/result.h"
 
 constexpr int PROCESS_USER_SIZE = 33; /* bytes; a longer name is cut */
@@ -17,8 +18,9 @@ struct blocker {
 
 /* What the list cannot tell about itself. */
 struct process_context {
-    uint64_t elapsed_s; /* since the previous list */
-    uint64_t locked_s; /* for how long commits are known to have been locked out; 0: they are not */
+    struct duration elapsed; /* since the previous list */
+    /* for how long commits are known to have been locked out; 0: they are not */
+    struct duration locked_for;
     uint64_t holder_id;      /* the session that has the global lock, if the server has named it */
     bool is_full;            /* the source has reached max_connections */
     bool names_commit_stage; /* see struct dialect */
@@ -27,8 +29,8 @@ struct process_context {
 struct process_summary {
     bool sees_others; /* the list has the sessions of several accounts */
     bool awaits_ack;  /* a session has waited for a semi-sync ACK for a second */
-    uint64_t
-        probe_commit_s; /* the age of a probe's COMMIT; 0: there is none, or a session blocks it */
+    /* the age of a probe's COMMIT; 0: there is none, or a session blocks it */
+    struct duration probe_commit_time;
     size_t old_writers; /* statements that change rows, and are older than a second */
 
     size_t global_waiters, table_waiters; /* writes that wait for such a lock */
@@ -37,9 +39,10 @@ struct process_summary {
     /* The age of a statement includes the time before its commit. So one committing session is
      * followed from list to list. */
     struct blocker committer;
-    uint64_t statement_s, commit_s; /* commit_s is 0 when the session is first seen */
-    size_t old_committers;          /* sessions that commit, and are older than a second */
-    size_t committers;              /* all sessions that commit */
+    /* commit_time is 0 when the session is first seen */
+    struct duration statement_time, commit_time;
+    size_t old_committers; /* sessions that commit, and are older than a second */
+    size_t committers;     /* all sessions that commit */
 
     struct blocker busiest; /* the account with most sessions; only if the source is full */
     size_t busiest_sessions;

@@ -6,11 +6,12 @@
 #include <stdio.h>
 #include <time.h>
 
-constexpr int LAGS_S = 5;
-constexpr int DISK_HANGS_MS = 2000;
-constexpr int RESTART_S = 5; /* seconds; a member that restarts is back by then */
-/* seconds; after so long without a quorum, machines may be lost for good */
-constexpr int LOST_S = 600;
+constexpr struct duration LAGS_TIME = SECONDS(5);
+constexpr struct duration DISK_HANGS_TIME = MILLISECONDS(2000);
+/* a member that restarts is back by then */
+constexpr struct duration RESTART_TIME = SECONDS(5);
+/* after so long without a quorum, machines may be lost for good */
+constexpr struct duration LOST_TIME = SECONDS(600);
 constexpr int TEXT_MAX = 64 << 10; /* bytes */
 
 bool quorum_own_address_to_add(const struct cluster *cluster, char *address, size_t size)
@@ -44,7 +45,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(cluster, infos, CLUSTER_MEMBERS_MAX), voters = 0, up = 0;
-    uint64_t now = env_wall(loop), since = cluster_leaderless_since(cluster);
+    struct wall_time now = env_wall(loop), since = cluster_leaderless_since(cluster);
     char when[24] = "";
     LOCAL_BUF(b, TEXT_MAX);
     for (size_t i = 0; i < n; i++) {
@@ -52,7 +53,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
         up += infos[i].role == CLUSTER_VOTER && infos[i].up;
     }
     if (with_time) {
-        time_t seconds = (time_t)((since ? since : now) / 1000000);
+        time_t seconds = (time_t)(wall_time_s(time_is_set(since) ? since : now));
         struct tm tm;
         strftime(when, sizeof when, " since %H:%M:%SZ", gmtime_r(&seconds, &tm));
     }
@@ -70,7 +71,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
         buf_printf(&b, "quorum lost%s: %zu of %zu voters answer%s", when, up, voters,
                    up == 1 ? "s" : "");
         add_missing_voters(&b, infos, n);
-        if (since && now - since > LOST_S * UINT64_C(1000000)) {
+        if (time_is_set(since) && time_gt(time_diff(now, since), LOST_TIME)) {
             buf_str(&b, "; if those machines are permanently lost: holdfast recover --help");
         }
     }
@@ -79,7 +80,7 @@ void quorum_text(const struct cluster *cluster, struct env *loop, bool with_time
 
 bool quorum_is_missing(const struct cluster_member_info *m)
 {
-    return m->role != CLUSTER_INVITED && !m->up && (!m->reported || m->age >= RESTART_S * ENV_S);
+    return m->role != CLUSTER_INVITED && !m->up && (!m->reported || time_ge(m->age, RESTART_TIME));
 }
 
 bool quorum_lacks_entries(const struct cluster_member_info *m)
@@ -100,19 +101,19 @@ bool quorum_is_blocked(const struct cluster_member_info *infos, size_t n)
 
 bool quorum_disk_hangs(const struct cluster_member_info *m)
 {
-    return m->up && m->reported && m->speed.stalled_ms >= DISK_HANGS_MS;
+    return m->up && m->reported && m->speed.stalled_ms >= duration_ms(DISK_HANGS_TIME);
 }
 
 bool quorum_lags(const struct cluster_member_info *m)
 {
-    return m->up && m->behind_for >= LAGS_S * ENV_S;
+    return m->up && time_ge(m->behind_for, LAGS_TIME);
 }
 
 bool quorum_depends_on_leader(const struct cluster_member_info *infos, size_t n)
 {
     bool depends = false;
     for (size_t i = 0; i < n; i++) {
-        depends = depends || infos[i].only_link_for >= RESTART_S * ENV_S;
+        depends = depends || time_ge(infos[i].only_link_for, RESTART_TIME);
     }
     return depends;
 }

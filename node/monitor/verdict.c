@@ -29,7 +29,7 @@
 /* the error number that MySQL's clients use for a failed connect */
 constexpr int CANNOT_CONNECT = 2003;
 /* results of the checks are void if the monitor has had no answer for this long */
-constexpr int UNSEEN_S = 10;
+constexpr struct duration UNSEEN_TIME = SECONDS(10);
 
 void verdict_advise_protect(struct problem *p, const char *action, const char *address)
 {
@@ -48,8 +48,9 @@ static void find_catching_up(struct problem_list *list, const struct source_stat
                              const struct monitor_report *report)
 {
     char estimate[48] = "";
-    if (report && report->catch_up_s) {
-        snprintf(estimate, sizeof estimate, ", about %" PRIu64 " s", report->catch_up_s);
+    if (report && time_is_set(report->catch_up_time)) {
+        snprintf(estimate, sizeof estimate, ", about %" PRIu64 " s",
+                 duration_s(report->catch_up_time));
     }
     problem_add(list, PROBLEM_catching_up, link->address, "catching up: the lag is %s%s",
                 units_size_text(link->behind).text, estimate)
@@ -100,8 +101,8 @@ static void find_unsafe_settings(struct problem_list *list, const struct state *
 {
     bool has_barrier = servers_source_has_barrier(state);
     const struct setting_checks *checks = report->checks;
-    bool reported = !checks->n ||
-                    report->unseen_s >= UNSEEN_S; /* settings_unchecked is added only once */
+    bool reported = !checks->n || time_ge(report->unseen_for,
+                                          UNSEEN_TIME); /* settings_unchecked is added only once */
     if (reported) {
         struct problem *p = problem_add(
             list, PROBLEM_settings_unchecked, link->address, "the source's settings %s%s%s",
@@ -267,13 +268,13 @@ static void find_link_problems(struct problem_list *list, const struct state *st
 static void find_waiting_commits(struct problem_list *list, const struct verdict_facts *facts)
 {
     const char *address = facts->source->address;
-    if (!facts->report || !facts->report->hanging_s) {
+    if (!facts->report || !time_is_set(facts->report->hanging_for)) {
         return;
     }
     struct problem *p = problem_add(list, PROBLEM_commits_waiting, address,
                                     "commits on %s have been waiting for %" PRIu64
                                     " s, and no semi-sync replica acknowledges them",
-                                    address, facts->report->hanging_s);
+                                    address, duration_s(facts->report->hanging_for));
     if (source_change_unfinished(facts->state)) {
         problem_advise(
             p,

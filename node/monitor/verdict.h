@@ -16,11 +16,11 @@ struct verdict_facts {
     uint64_t self, leader; /* ids of this node and of the leader; leader 0: none is known */
     /* why there is no leader, in words (quorum_text); NULL: unknown */
     const char *quorum;
-    bool is_released;          /* `source release` has run without a majority */
-    bool formed;               /* the cluster exists: its first members have found each other */
-    const char *joining;       /* this node's address while it waits to be added; otherwise NULL */
-    bool needs_replacement;    /* it waits because it has lost its data directory */
-    uint64_t leaderless_since; /* microseconds since 1970; 0: unknown */
+    bool is_released;       /* `source release` has run without a majority */
+    bool formed;            /* the cluster exists: its first members have found each other */
+    const char *joining;    /* this node's address while it waits to be added; otherwise NULL */
+    bool needs_replacement; /* it waits because it has lost its data directory */
+    struct wall_time leaderless_since; /* 0: unknown */
     const struct state *state;
     /* this node's link, which follows the source while this node leads */
     const struct source_status *source;

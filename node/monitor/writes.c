@@ -10,14 +10,20 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-constexpr int SLOW_S = 2;       /* a commit that takes this long is slow */
-constexpr int STILL_SLOW_S = 1; /* the same, once writes are reported as slow */
-constexpr int STALLED_S = 6;    /* writes are down if a commit takes this long */
-constexpr int QUIET_S = 4;      /* longer than the interval of the probe */
-constexpr int PROMPT_S = 4;     /* so many seconds of prompt commits end an episode of slow ones */
-constexpr int ROUTINE_S = 8;    /* an election or a switchover has ended by then */
-constexpr int CONFIRMED_S = 12; /* long enough for any symptom to enter the verdict */
-constexpr int LARGE_S = 5;      /* a statement that ran this long before its commit may be large */
+constexpr struct duration SLOW_TIME = SECONDS(2); /* a commit that takes this long is slow */
+/* the same, once writes are reported as slow */
+constexpr struct duration STILL_SLOW_TIME = SECONDS(1);
+/* writes are down if a commit takes this long */
+constexpr struct duration STALLED_TIME = SECONDS(6);
+constexpr struct duration QUIET_TIME = SECONDS(4); /* longer than the interval of the probe */
+/* prompt commits for this long end an episode of slow ones */
+constexpr struct duration PROMPT_TIME = SECONDS(4);
+/* an election or a switchover has ended by then */
+constexpr struct duration ROUTINE_TIME = SECONDS(8);
+/* long enough for any symptom to enter the verdict */
+constexpr struct duration CONFIRMED_TIME = SECONDS(12);
+/* a statement that ran this long before its commit may be large */
+constexpr struct duration LARGE_TIME = SECONDS(5);
 constexpr int OVERLOAD_STATEMENTS = 32;
 /* a long query, a FLUSH TABLES that waits for it, and a write */
 constexpr int HIDDEN_STATEMENTS = 3;
@@ -25,19 +31,19 @@ constexpr int HIDDEN_STATEMENTS = 3;
 /* The first symptom that is established gives the verdict. */
 static const struct symptom_row {
     enum writes_state state;
-    enum writes_cause cause; /* WRITES_none: the explanation of the history */
-    uint64_t onset_s;        /* it is established when it has been seen for this long */
-    uint64_t linger_s;       /* its episode ends when it has been absent for this long */
+    enum writes_cause cause;     /* WRITES_none: the explanation of the history */
+    struct duration onset_time;  /* it is established when it has been seen for this long */
+    struct duration linger_time; /* its episode ends when it has been absent for this long */
 } SYMPTOM_ROWS[SYMPTOMS] = {
-    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, 3, 2},
-    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, 4, 2},
-    [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, 3, 4},
-    [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, 1, 30},
-    [SYMPTOM_FULL] = {WRITES_DOWN, WRITES_connections, 4, 5},
-    [SYMPTOM_VOLUME] = {WRITES_SLOW, WRITES_volume, 4, 4},
-    [SYMPTOM_SLOW] = {WRITES_SLOW, WRITES_none, 4, 15},
-    [SYMPTOM_TABLE_LOCKED] = {WRITES_SLOW, WRITES_table_lock, 5, 4},
-    [SYMPTOM_HIDDEN] = {WRITES_UNKNOWN, WRITES_hidden, 3, 4},
+    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, SECONDS(3), SECONDS(2)},
+    [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, SECONDS(4), SECONDS(2)},
+    [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, SECONDS(3), SECONDS(4)},
+    [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, SECONDS(1), SECONDS(30)},
+    [SYMPTOM_FULL] = {WRITES_DOWN, WRITES_connections, SECONDS(4), SECONDS(5)},
+    [SYMPTOM_VOLUME] = {WRITES_SLOW, WRITES_volume, SECONDS(4), SECONDS(4)},
+    [SYMPTOM_SLOW] = {WRITES_SLOW, WRITES_none, SECONDS(4), SECONDS(15)},
+    [SYMPTOM_TABLE_LOCKED] = {WRITES_SLOW, WRITES_table_lock, SECONDS(5), SECONDS(4)},
+    [SYMPTOM_HIDDEN] = {WRITES_UNKNOWN, WRITES_hidden, SECONDS(3), SECONDS(4)},
 };
 
 static const struct {
@@ -48,14 +54,9 @@ static const struct {
 #undef CAUSE_ROW
 };
 
-static uint64_t longer(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static bool is_established(const struct writes_history *h, enum symptom symptom)
 {
-    return h->episodes[symptom].seen >= SYMPTOM_ROWS[symptom].onset_s;
+    return time_ge(SECONDS(h->episodes[symptom].seen), SYMPTOM_ROWS[symptom].onset_time);
 }
 
 /* ---- each second ---- */
@@ -70,7 +71,7 @@ static void note_symptom(struct writes_history *h, enum symptom symptom, uint64_
         e->age = e->age ? e->age + 1 : seconds;
         e->absent = 0;
         e->blocker = blocker && blocker->user[0] ? *blocker : e->blocker;
-    } else if (e->seen && ++e->absent < SYMPTOM_ROWS[symptom].linger_s) {
+    } else if (e->seen && time_lt(SECONDS(++e->absent), SYMPTOM_ROWS[symptom].linger_time)) {
         e->age++;
     } else {
         *e = (struct episode){};
@@ -78,27 +79,31 @@ static void note_symptom(struct writes_history *h, enum symptom symptom, uint64_
 }
 
 /* For how long a commit has been waiting, by the measure that shows most. */
-static uint64_t longest_commit_s(const struct source_activity *a)
+static struct duration longest_commit(const struct source_activity *a)
 {
     /* A single session may be rolling back, which holds up no other one. */
-    bool has_committed_since = !a->quiet_s || a->quiet_s < a->sessions.commit_s / 2;
+    bool has_committed_since = !time_is_set(a->quiet_for) ||
+                               time_lt(a->quiet_for,
+                                       SECONDS(duration_s(a->sessions.commit_time) / 2));
     bool holds_up_others = a->sessions.old_committers > 1 || (!a->probes && !has_committed_since);
     /* A procedure that commits in a loop looks like one long commit. But while commits really wait,
      * each new one that is counted joins them. */
     holds_up_others &= a->new_commits <= 2 * a->sessions.committers;
-    uint64_t seconds = longer(a->probe_s, holds_up_others ? a->sessions.commit_s : 0);
-    return longer(longer(seconds, a->ack_s), longer(a->redo_s, a->binlog_s));
+    struct duration duration = time_max(a->probe_time,
+                                        holds_up_others ? a->sessions.commit_time : DURATION_ZERO);
+    return time_max(time_max(duration, a->ack_time), time_max(a->redo_time, a->binlog_time));
 }
 
 static enum writes_cause explain_slowness(const struct writes_history *h,
                                           const struct source_activity *a)
 {
     /* Later in an episode, an old statement has probably been waiting for a row lock. */
-    bool ran_long = !is_established(h, SYMPTOM_SLOW) && a->sessions.commit_s &&
-                    a->sessions.statement_s >= a->sessions.commit_s + LARGE_S;
-    return a->redo_s >= SLOW_S                 ? WRITES_disk
+    bool ran_long = !is_established(h, SYMPTOM_SLOW) && time_is_set(a->sessions.commit_time) &&
+                    time_ge(a->sessions.statement_time,
+                            time_add(a->sessions.commit_time, LARGE_TIME));
+    return time_ge(a->redo_time, SLOW_TIME)    ? WRITES_disk
            : a->sends_large || ran_long        ? WRITES_large_transaction
-           : a->ack_s >= SLOW_S                ? WRITES_cluster
+           : time_ge(a->ack_time, SLOW_TIME)   ? WRITES_cluster
            : a->running >= OVERLOAD_STATEMENTS ? WRITES_overload
                                                : WRITES_unexplained;
 }
@@ -107,24 +112,28 @@ static void note_slowness(struct writes_history *h, const struct source_activity
                           bool has_outage)
 {
     /* A late answer says nothing about the length of commits. */
-    uint64_t seconds = longer(longest_commit_s(a), a->answer_s >= SLOW_S ? SLOW_S : 0);
-    seconds = a->is_silent ? 0 : seconds;
-    bool is_slow = seconds >= (is_established(h, SYMPTOM_SLOW) ? STILL_SLOW_S : SLOW_S);
+    struct duration duration =
+        time_max(longest_commit(a), time_ge(a->answer_time, SLOW_TIME) ? SLOW_TIME : DURATION_ZERO);
+    duration = a->is_silent ? DURATION_ZERO : duration;
+    bool is_slow = time_ge(duration, is_established(h, SYMPTOM_SLOW) ? STILL_SLOW_TIME : SLOW_TIME);
     enum writes_cause explanation = explain_slowness(h, a);
     bool is_new = is_slow && (!h->explanation || explanation < h->explanation);
     h->explanation = is_new ? explanation : h->explanation;
     /* A commit needs a sync of the binlog too, which cannot be seen. */
-    note_symptom(h, SYMPTOM_SLOW, is_slow ? longer(seconds, 2 * a->redo_s) : 0,
-                 is_new && a->sessions.commit_s ? &a->sessions.committer : nullptr);
+    note_symptom(
+        h, SYMPTOM_SLOW,
+        duration_s(is_slow ? time_max(duration, duration_mul(a->redo_time, 2)) : DURATION_ZERO),
+        is_new && time_is_set(a->sessions.commit_time) ? &a->sessions.committer : nullptr);
     /* An outage that each slow commit interrupts must not alternate with "slow". */
-    bool is_stalled = seconds >= STALLED_S || (has_outage && is_established(h, SYMPTOM_SLOW));
+    bool is_stalled = time_ge(duration, STALLED_TIME) ||
+                      (has_outage && is_established(h, SYMPTOM_SLOW));
     note_symptom(h, SYMPTOM_STALLED, is_stalled, nullptr);
-    if (h->episodes[SYMPTOM_SLOW].absent >= STALLED_S) {
+    if (h->episodes[SYMPTOM_SLOW].absent >= duration_s(STALLED_TIME)) {
         h->episodes[SYMPTOM_STALLED] = (struct episode){};
     }
-    bool commits = a->is_sampled && a->quiet_s < (a->probes ? QUIET_S : 1);
+    bool commits = a->is_sampled && time_lt(a->quiet_for, a->probes ? QUIET_TIME : SECONDS(1));
     h->prompt = commits && !is_slow && !a->has_slow_probe ? h->prompt + 1 : 0;
-    if (h->prompt >= PROMPT_S || !h->episodes[SYMPTOM_SLOW].seen) {
+    if (h->prompt >= duration_s(PROMPT_TIME) || !h->episodes[SYMPTOM_SLOW].seen) {
         h->episodes[SYMPTOM_SLOW] = h->episodes[SYMPTOM_STALLED] = (struct episode){};
         h->explanation = WRITES_none;
     }
@@ -137,9 +146,9 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
         *h = (struct writes_history){};
         return;
     }
-    h->has_outage = f->outage_s && (h->has_outage || !f->is_routine);
+    h->has_outage = time_is_set(f->outage_time) && (h->has_outage || !f->is_routine);
     /* Some locks stop only some statements. Then the others commit. */
-    bool is_quiet = a->is_sampled && a->quiet_s >= QUIET_S;
+    bool is_quiet = a->is_sampled && time_ge(a->quiet_for, QUIET_TIME);
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
     bool is_blind = !a->probes && !a->sessions.sees_others;
     note_symptom(h, SYMPTOM_SILENT, a->is_silent, nullptr);
@@ -154,16 +163,16 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     bool tries_to_write = a->new_writes || a->sessions.old_writers ||
                           (is_blind && a->running >= HIDDEN_STATEMENTS);
     note_symptom(h, SYMPTOM_HIDDEN, is_quiet && !is_locked && tries_to_write, nullptr);
-    note_slowness(h, a, f->outage_s != 0);
+    note_slowness(h, a, time_is_set(f->outage_time));
 
     bool has_symptom = false;
     for (enum symptom s = 0; s < SYMPTOMS; s++) {
         has_symptom |= h->episodes[s].seen && !h->episodes[s].absent;
     }
     /* A symptom that is not established yet takes back no earlier "yes", but gives no first one. */
-    if (a->is_sampled && (a->quiet_s < QUIET_S || a->is_unlocked) &&
+    if (a->is_sampled && (time_lt(a->quiet_for, QUIET_TIME) || a->is_unlocked) &&
         (h->confirmed || !has_symptom)) {
-        h->confirmed = CONFIRMED_S;
+        h->confirmed = duration_s(CONFIRMED_TIME);
     } else if (h->confirmed) {
         h->confirmed--;
     }
@@ -215,8 +224,9 @@ static struct writes_verdict judge_without_leading(const struct writes_facts *f)
     if (f->has_leader || !f->needs_acks) {
         return verdict_of(WRITES_UNKNOWN, WRITES_not_leader, 0);
     }
-    return f->leaderless_s >= ROUTINE_S ? verdict_of(WRITES_DOWN, WRITES_no_leader, f->leaderless_s)
-                                        : verdict_of(WRITES_UNKNOWN, WRITES_changing, 0);
+    return time_ge(f->leaderless_for, ROUTINE_TIME)
+               ? verdict_of(WRITES_DOWN, WRITES_no_leader, duration_s(f->leaderless_for))
+               : verdict_of(WRITES_UNKNOWN, WRITES_changing, 0);
 }
 
 struct writes_verdict writes_judge(const struct writes_history *h, const struct writes_facts *f)
@@ -227,13 +237,15 @@ struct writes_verdict writes_judge(const struct writes_history *h, const struct 
     if (!f->is_leader) {
         return judge_without_leading(f);
     }
-    if (f->outage_s && (!f->is_routine || h->has_outage || f->outage_s >= ROUTINE_S)) {
-        struct writes_verdict v = verdict_of(
-            WRITES_DOWN, f->source.is_silent ? WRITES_source_lost : WRITES_outage, f->outage_s);
+    if (time_is_set(f->outage_time) &&
+        (!f->is_routine || h->has_outage || time_ge(f->outage_time, ROUTINE_TIME))) {
+        struct writes_verdict v =
+            verdict_of(WRITES_DOWN, f->source.is_silent ? WRITES_source_lost : WRITES_outage,
+                       duration_s(f->outage_time));
         snprintf(v.reason, sizeof v.reason, "%s", f->outage_reason);
         return v;
     }
-    if (f->outage_s || f->is_changing) {
+    if (time_is_set(f->outage_time) || f->is_changing) {
         return verdict_of(WRITES_UNKNOWN, WRITES_changing, 0);
     }
     for (enum symptom s = 0; s < SYMPTOMS; s++) {

@@ -56,21 +56,22 @@ struct source_activity {
     bool is_unheard; /* the link is lost or gets nothing, possibly only for a moment */
     bool is_sampled; /* the counters below are recent */
     bool is_read_only;
-    bool is_full;     /* it has reached max_connections */
-    bool is_locked;   /* the lock test has timed out */
-    bool is_unlocked; /* the lock test has passed recently */
-    uint64_t quiet_s; /* since the source counted a commit; UINT64_MAX: it has not yet */
+    bool is_full;              /* it has reached max_connections */
+    bool is_locked;            /* the lock test has timed out */
+    bool is_unlocked;          /* the lock test has passed recently */
+    struct duration quiet_for; /* since the source counted a commit; UINT64_MAX: it has not yet */
     uint64_t new_commits,
-        new_writes;         /* commits, and statements that change rows, in the last second */
-    uint64_t running;       /* statements, beyond the fewest that were ever seen running */
-    bool probes;            /* a probe commits every few seconds */
-    bool has_slow_probe;    /* the last one took a second or more */
-    uint64_t probe_s;       /* the age of the present probe */
-    uint64_t answer_s;      /* for how long the query for the counters has had no answer */
-    uint64_t ack_s, redo_s; /* for how long commits have waited for an ACK, and the redo log for
-                               its disk */
-    uint64_t binlog_s;      /* how long the last question about the binlog waited for a commit */
-    bool sends_large;       /* the link is in the middle of a large transaction */
+        new_writes;              /* commits, and statements that change rows, in the last second */
+    uint64_t running;            /* statements, beyond the fewest that were ever seen running */
+    bool probes;                 /* a probe commits every few seconds */
+    bool has_slow_probe;         /* the last one took a second or more */
+    struct duration probe_time;  /* the age of the present probe */
+    struct duration answer_time; /* for how long the query for the counters has had no answer */
+    /* for how long commits have waited for an ACK, and the redo log for its disk */
+    struct duration ack_time, redo_time;
+    /* how long the last question about the binlog waited for a commit */
+    struct duration binlog_time;
+    bool sends_large;                /* the link is in the middle of a large transaction */
     struct process_summary sessions; /* zeroed without a recent list */
 };
 
@@ -79,12 +80,12 @@ struct writes_facts {
     bool needs_acks;  /* an operator can enable semi-sync in copy mode too */
     bool is_released; /* without a majority */
     bool is_leader, has_leader;
-    uint64_t leaderless_s;
+    struct duration leaderless_for;
     bool is_changing; /* a source change has not opened a source yet */
     bool is_routine;  /* a switchover is in progress, or a new leader is connecting */
     bool waives_read_only;
-    bool has_broken_volume; /* the guard says that one is full, fails or hangs */
-    uint64_t outage_s;      /* of the cluster's own outage; 0: there is none */
+    bool has_broken_volume;      /* the guard says that one is full, fails or hangs */
+    struct duration outage_time; /* of the cluster's own outage; 0: there is none */
     const char *outage_reason;
     struct source_activity source;
 };

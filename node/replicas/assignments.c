@@ -21,10 +21,13 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int PAUSE_S = 2;     /* seconds after a failure in which a server is not tried */
-constexpr int DEMOTION_S = 30; /* seconds after a failure in which it is tried last */
+/* the time after a failure in which a server is not tried */
+constexpr struct duration PAUSE = SECONDS(2);
+/* the time after a failure in which it is tried last */
+constexpr struct duration DEMOTION_TIME = SECONDS(30);
 constexpr int BROKEN_OFF_MAX = 32;
-constexpr int BLOCKING_PAUSE_S = 30; /* the first pause after BROKEN_OFF_MAX logins */
+/* the first pause after BROKEN_OFF_MAX logins */
+constexpr struct duration BLOCKING_PAUSE = SECONDS(30);
 /* each takes a second at most; together they outlast an election */
 constexpr int CONFIRM_TRIES = 10;
 
@@ -38,9 +41,9 @@ struct assignment {
 struct failure {
     uint32_t server_id;
     char user[USER_NAME_SIZE]; /* "": it concerns all accounts */
-    uint64_t at;               /* 0: the entry only counts logins */
+    struct instant at;         /* 0: the entry only counts logins */
     unsigned broken_off;       /* logins since the last successful one; only for all accounts */
-    uint64_t broke_off_at;
+    struct instant broke_off_at;
     char reason[ASSIGNMENT_REASON_SIZE];
 };
 
@@ -139,7 +142,7 @@ static const char *why_behind(const struct control *control, uint32_t server_id)
                                                     : nullptr;
 }
 
-static bool may_risk_login(const struct assignments *l, uint32_t server_id, uint64_t now)
+static bool may_risk_login(const struct assignments *l, uint32_t server_id, struct instant now)
 {
     const struct failure *f = find_failure(l, server_id, "");
     unsigned broken_off = f ? f->broken_off : 0, running = 0;
@@ -150,7 +153,8 @@ static bool may_risk_login(const struct assignments *l, uint32_t server_id, uint
         return broken_off + running < 2 * BROKEN_OFF_MAX;
     }
     unsigned doublings = broken_off - BROKEN_OFF_MAX < 24 ? broken_off - BROKEN_OFF_MAX : 24;
-    return !running && now - f->broke_off_at >= (BLOCKING_PAUSE_S * ENV_S) << doublings;
+    return !running && time_ge(time_diff(now, f->broke_off_at),
+                               duration_mul(BLOCKING_PAUSE, 1ull << doublings));
 }
 
 /* The order in which servers are chosen. */
@@ -161,13 +165,13 @@ static enum rank rank_server(const struct assignments *l, const struct record_se
                              const char *user, struct buf *reasons)
 {
     uint32_t id = server->server_id;
-    uint64_t now = env_now(l->control->loop);
+    struct instant now = env_now(l->control->loop);
     bool is_source = id == servers_source_id(cluster_state(l->control->cluster));
     const struct failure *f = find_failure(l, id, ""), *own = find_failure(l, id, user);
-    f = !f || !f->at || (own && own->at > f->at) ? own : f;
+    f = !f || !time_is_set(f->at) || (own && time_gt(own->at, f->at)) ? own : f;
     const char *why = why_untrusted(l->control, id), *separator = reasons->len ? "; " : "";
     why = why || is_source ? why : why_behind(l->control, id);
-    if (!why && f && (now - f->at < PAUSE_S * ENV_S || !may_risk_login(l, id, now))) {
+    if (!why && f && (time_lt(time_diff(now, f->at), PAUSE) || !may_risk_login(l, id, now))) {
         buf_printf(reasons, "%s%s", separator, f->reason);
         return RANK_NONE;
     }
@@ -176,9 +180,9 @@ static enum rank rank_server(const struct assignments *l, const struct record_se
                    why ? why : "too many logins are under way, or have broken off");
         return RANK_NONE;
     }
-    return f && now - f->at < DEMOTION_S * ENV_S ? RANK_FAILED
-           : server->candidate                   ? RANK_CANDIDATE
-                                                 : RANK_READER;
+    return f && time_lt(time_diff(now, f->at), DEMOTION_TIME) ? RANK_FAILED
+           : server->candidate                                ? RANK_CANDIDATE
+                                                              : RANK_READER;
 }
 
 /* A source that is only followed has no record. */
@@ -373,12 +377,13 @@ void assignments_request(struct control *control, const struct assignment_reques
 
 void assignments_renew(struct assignments *l)
 {
-    uint64_t now = env_now(l->control->loop);
+    struct instant now = env_now(l->control->loop);
     for (size_t i = 0; i < l->n && !l->closed; i++) {
         revoke_if_unfit(l, &l->all[i]);
     }
     for (size_t i = l->n_failures; i-- > 0;) {
-        if (!l->failures[i].broken_off && now - l->failures[i].at > DEMOTION_S * ENV_S) {
+        if (!l->failures[i].broken_off &&
+            time_gt(time_diff(now, l->failures[i].at), DEMOTION_TIME)) {
             l->failures[i] = l->failures[--l->n_failures];
         }
     }

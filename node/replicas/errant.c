@@ -8,8 +8,8 @@
  * replica. When a replica no longer has errant GTIDs, the leader is asked once more, and that
  * clears the alarm.
  *
- * Failure modes: the leader cannot judge, or does not answer. The replica waits for HOLD_S and is
- * then served: its own source may have died, and it must be able to get what it is missing. The
+ * Failure modes: the leader cannot judge, or does not answer. The replica waits for HOLD_TIME and
+ * is then served: its own source may have died, and it must be able to get what it is missing. The
  * leader is asked again as long as the replica is connected. */
 #include "node/replicas/errant.h"
 
@@ -159,8 +159,8 @@ static const struct alarm *judge_alarm(const struct control *control, const char
 
 static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
 {
-    uint64_t now = env_wall(c->control->loop),
-             n = gtid_lacking_count(c->what.set, held_by_cluster(c));
+    struct wall_time now = env_wall(c->control->loop);
+    uint64_t n = gtid_lacking_count(c->what.set, held_by_cluster(c));
     char some[200];
     format_errant(c, some, sizeof some);
     const struct alarm *before = judge_alarm(c->control, c->what.name);
@@ -438,12 +438,14 @@ void judge_asked(struct control *control, uint64_t from, uint64_t ticket, struct
 
 /* ==== the node that the replica is connected to ==== */
 
-constexpr int LOOK_S = 1; /* seconds between two comparisons with what this node holds */
-/* seconds after which a replica is served although it could not be judged */
-constexpr int HOLD_S = 5;
-constexpr int AGAIN_S = 2; /* seconds after which the leader is asked again if it gave no verdict */
-/* seconds until the leader is asked again if it found nothing errant */
-constexpr int AGAIN_FINE_S = 30;
+/* the time between two comparisons with what this node holds */
+constexpr struct duration LOOK_TIME = SECONDS(1);
+/* the time after which a replica is served although it could not be judged */
+constexpr struct duration HOLD_TIME = SECONDS(5);
+/* the time after which the leader is asked again if it gave no verdict */
+constexpr struct duration AGAIN_TIME = SECONDS(2);
+/* the time until the leader is asked again if it found nothing errant */
+constexpr struct duration AGAIN_FINE_TIME = SECONDS(30);
 constexpr int NAMED_MAX = 2000; /* maximum length of the GTIDs in a log line, bytes */
 
 struct suspect {
@@ -452,7 +454,7 @@ struct suspect {
     /* GTIDs that the replica has and that this node did not hold at the last comparison */
     struct gtid_set *ahead;
     /* when the replica asked for its dump; when to ask the leader about the replica next */
-    uint64_t since, ask_at;
+    struct instant since, ask_at;
     bool released; /* the replica is being served */
     bool level;    /* this node now holds everything that the replica has */
 };
@@ -548,7 +550,7 @@ static void take_verdict(struct errant *e, struct suspect **at, const struct jud
     /* Ask the leader again only when this node holds the errant transactions, too. The leader then
      * finds nothing errant, and ends the alarm. */
     s->ahead = gtid_set_copy(verdict->errant);
-    s->ask_at = UINT64_MAX;
+    s->ask_at = INSTANT_MAX;
 }
 
 static void suspect_judged(void *arg, const struct judge_verdict *verdict)
@@ -566,7 +568,7 @@ static void suspect_judged(void *arg, const struct judge_verdict *verdict)
             (unsigned long)(*at)->replica.connection_id, verdict->unknown);
         return;
     }
-    (*at)->ask_at = env_now(e->control->loop) + AGAIN_FINE_S * ENV_S;
+    (*at)->ask_at = env_after(e->control->loop, AGAIN_FINE_TIME);
     if (gtid_set_is_empty(verdict->errant)) {
         serve_suspect(e, *at);
     } else {
@@ -579,7 +581,7 @@ static void ask_about_suspect(struct errant *e, struct suspect *s)
     struct judge_case what = {.set = s->ahead};
     put_replica_name(&s->replica, what.name, sizeof what.name);
     snprintf(what.uuid, sizeof what.uuid, "%s", s->replica.uuid);
-    s->ask_at = env_now(e->control->loop) + AGAIN_S * ENV_S;
+    s->ask_at = env_after(e->control->loop, AGAIN_TIME);
     e->asked = s->replica.connection_id;
     e->asking = true;
     judge_replica(e->control, &what, suspect_judged, e);
@@ -608,7 +610,7 @@ static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
 static void check_suspects(struct env_timer *timer)
 {
     struct errant *e = CONTAINER_OF(timer, struct errant, timer);
-    uint64_t now = env_now(e->control->loop);
+    struct instant now = env_now(e->control->loop);
     struct suspect *due = nullptr;
     for (struct suspect **at = &e->suspects; *at;) {
         struct suspect *s = *at;
@@ -621,10 +623,10 @@ static void check_suspects(struct env_timer *timer)
             remove_suspect(at);
             continue;
         }
-        if (!s->released && now >= s->since + HOLD_S * ENV_S && !has_cut_gtids(e, s)) {
+        if (!s->released && time_ge(now, time_add(s->since, HOLD_TIME)) && !has_cut_gtids(e, s)) {
             serve_suspect(e, s);
         }
-        due = now >= s->ask_at && (!due || s->ask_at < due->ask_at) ? s : due;
+        due = time_ge(now, s->ask_at) && (!due || time_lt(s->ask_at, due->ask_at)) ? s : due;
         at = &s->next;
     }
     /* The leader's answer may come inside ask_about_suspect, and may free `due`. */
@@ -632,7 +634,7 @@ static void check_suspects(struct env_timer *timer)
         ask_about_suspect(e, due);
     }
     if (e->suspects && !e->stopped) {
-        env_timer_start(&e->timer, LOOK_S * ENV_S);
+        env_timer_start(&e->timer, LOOK_TIME);
     }
 }
 
@@ -658,7 +660,7 @@ void errant_replica(struct control *control, const struct serve_replica *replica
     if (!s->next) {
         /* The first check comes soon: the replica is often ahead only because it got the source's
          * newest transactions a moment earlier than this node. */
-        env_timer_start(&e->timer, 50 * ENV_MS);
+        env_timer_start(&e->timer, MILLISECONDS(50));
     }
 }
 

@@ -3,7 +3,8 @@
 
 #include "raft/state/settings.h"
 
-constexpr int NEW_DUMP_S = 10; /* seconds in which a dump counts as being where it began */
+/* the time in which a dump counts as being where it began */
+constexpr struct duration NEW_DUMP_TIME = SECONDS(10);
 
 size_t replica_go_back(const struct filelist *files, size_t at, uint64_t position, uint64_t margin)
 {
@@ -20,8 +21,8 @@ size_t replica_go_back(const struct filelist *files, size_t at, uint64_t positio
     return at;
 }
 
-bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
-                   struct filelist_file *file)
+bool replica_needs(const struct control *control, const struct serve_replica *r,
+                   struct wall_time wall, struct filelist_file *file)
 {
     const struct state *state = cluster_state(control->cluster);
     const struct user_account *account = state_user(state, r->user, r->account_host);
@@ -32,7 +33,7 @@ bool replica_needs(const struct control *control, const struct serve_replica *r,
     }
     at = replica_go_back(state->files, at, r->position,
                          setting_number(state, SETTING_ID_replica_margin));
-    if (wall < r->since_wall + NEW_DUMP_S * UINT64_C(1000000) && r->first_era &&
+    if (time_lt(wall, time_add(r->since_wall, NEW_DUMP_TIME)) && r->first_era &&
         filelist_find(state->files, r->first_era, r->first_file, &first) && first < at) {
         at = first;
     }

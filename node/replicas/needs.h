@@ -13,7 +13,7 @@ size_t replica_go_back(const struct filelist *files, size_t at, uint64_t positio
  * the time `wall`. In the first seconds of a dump that is the file where it began, so that the
  * leader learns of it however fast the replica reads. False: the file is unknown, or the account
  * has no hold. */
-bool replica_needs(const struct control *control, const struct serve_replica *r, uint64_t wall,
-                   struct filelist_file *file);
+bool replica_needs(const struct control *control, const struct serve_replica *r,
+                   struct wall_time wall, struct filelist_file *file);
 
 #endif

@@ -3,7 +3,7 @@
  * This file also reads the statement with which `holdfast replica watch` reports.
  *
  * Failure mode: the reports stop, because that program has exited or finds no leader. The last one
- * remains valid for SIGHTING_VALID_S. After that the server's state is unknown. */
+ * remains valid for SIGHTING_VALID_TIME. After that the server's state is unknown. */
 #include "node/replicas/roster.h"
 
 #include "node/replicas/handlers.h"
@@ -15,7 +15,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-constexpr int SIGHTING_VALID_S = 10; /* longer than an election, during which nothing is reported */
+/* longer than an election, during which nothing is reported */
+constexpr struct duration SIGHTING_VALID_TIME = SECONDS(10);
 
 /* ---- absences ---- */
 
@@ -35,14 +36,14 @@ static bool roster_is_absent(const struct control *control, uint32_t server_id)
     return servers_status(state, server_id).state == STATE_REPLICA && state_user(state, user, "%");
 }
 
-uint64_t roster_absent_for(const struct control *control, uint32_t server_id)
+struct duration roster_absent_for(const struct control *control, uint32_t server_id)
 {
     for (size_t i = 0; i < control->roster->n_absences; i++) {
         if (control->roster->absences[i].server_id == server_id) {
-            return env_now(control->loop) - control->roster->absences[i].since;
+            return env_since(control->loop, control->roster->absences[i].since);
         }
     }
-    return 0;
+    return DURATION_ZERO;
 }
 
 static void roster_renew_absences(struct control *control)
@@ -54,7 +55,8 @@ static void roster_renew_absences(struct control *control)
         if (roster_is_absent(control, s->server_id)) {
             list = mem_grow(list, n + 1, sizeof *list);
             list[n++] = (struct absence){
-                s->server_id, env_now(control->loop) - roster_absent_for(control, s->server_id)};
+                s->server_id,
+                time_sub(env_now(control->loop), roster_absent_for(control, s->server_id))};
         }
     }
     mem_free(control->roster->absences);
@@ -182,7 +184,7 @@ const struct sighting *roster_sighting(const struct control *control, uint32_t s
     const struct roster *roster = control->roster;
     size_t i = roster_sighting_at(roster, server_id);
     return i < roster->n_sightings &&
-                   env_now(control->loop) - roster->sightings[i].at < SIGHTING_VALID_S * ENV_S
+                   time_lt(env_since(control->loop, roster->sightings[i].at), SIGHTING_VALID_TIME)
                ? &roster->sightings[i]
                : &unknown;
 }
@@ -229,13 +231,14 @@ static void read_sighting(struct sql_call *call, struct sighting *s)
 /* The lag of a server that applies nothing grows exactly as fast as the time. */
 static void carry_over(const struct sighting *last, struct sighting *s)
 {
-    constexpr int ROUNDING_S = 2;
-    uint64_t lag_if_stuck = last->advanced_lag + (s->at - last->advanced_at) / ENV_S;
+    constexpr struct duration ROUNDING_TIME = SECONDS(2);
+    struct duration lag_if_stuck = time_add(SECONDS(last->advanced_lag),
+                                            duration_whole_s(time_diff(s->at, last->advanced_at)));
     if (!s->ip[0]) {
         memcpy(s->ip, last->ip, sizeof s->ip);
         s->starts = last->starts;
     }
-    if (s->has_lag && s->lag && s->lag + ROUNDING_S >= lag_if_stuck) {
+    if (s->has_lag && s->lag && time_ge(time_add(SECONDS(s->lag), ROUNDING_TIME), lag_if_stuck)) {
         s->advanced_at = last->advanced_at;
         s->advanced_lag = last->advanced_lag;
     }

@@ -21,7 +21,7 @@ struct control;
 
 struct sighting {
     uint32_t server_id;
-    uint64_t at; /* when it was reported, ns of the loop's clock */
+    struct instant at; /* when it was reported */
     enum replication_state state;
     bool has_lag;
     bool lag_is_exact;   /* false: the lag may be greater */
@@ -30,10 +30,10 @@ struct sighting {
     char upstream[MEMBER_ADDRESS_SIZE]; /* the address from which it replicates */
     char error[300];
     /* The rest is carried over from one sighting to the next. */
-    char ip[16];     /* the IPv4 address at which it last answered; "": unknown */
-    uint64_t starts; /* how often it had been started by then */
-    uint64_t advanced_at,
-        advanced_lag; /* when it last applied something or had no lag; its lag then */
+    char ip[16];                /* the IPv4 address at which it last answered; "": unknown */
+    uint64_t starts;            /* how often it had been started by then */
+    struct instant advanced_at; /* when it last applied something or had no lag */
+    uint64_t advanced_lag;      /* its lag then */
 };
 
 /* Free it with mem_free after roster_close, when cluster_close is done. */
@@ -49,8 +49,8 @@ const struct sighting *roster_sighting(const struct control *control, uint32_t s
 /* The IPv4 address at which a server last answered; "": unknown. The source is not watched, so its
  * address is known only until it restarts. */
 const char *roster_ip(const struct control *control, const struct record_server *server);
-/* For how many nanoseconds this replica has been absent. 0: it is not. */
-uint64_t roster_absent_for(const struct control *control, uint32_t server_id);
+/* For how long this replica has been absent. 0: it is not. */
+struct duration roster_absent_for(const struct control *control, uint32_t server_id);
 /* Gives one known server after the other, except the source. Begin with *at = 0. */
 const struct record_server *roster_next_replica(const struct control *control, size_t *at);
 

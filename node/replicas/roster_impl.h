@@ -7,7 +7,7 @@
 /* A known replica that has its own account on the nodes, but is connected to none of them. */
 struct absence {
     uint32_t server_id;
-    uint64_t since; /* ns of the loop's clock */
+    struct instant since;
 };
 
 struct roster {

@@ -36,19 +36,19 @@ static void put_behind(const struct local_list *l, const struct serve_replica *r
     table_number_if(l->table, known, known ? lag_seconds(l->control->lag, bytes) : 0);
 }
 
-/* `departed`: nanoseconds since the replica left; 0: it is connected */
-static void put_replica(void *arg, const struct serve_replica *r, uint64_t departed)
+/* `departed`: the time since the replica left; 0: it is connected */
+static void put_replica(void *arg, const struct serve_replica *r, struct duration departed)
 {
     const struct local_list *l = arg;
     char since[SQL_TIME_SIZE];
-    uint64_t last_seen = env_wall(l->control->loop) - departed / 1000;
+    struct wall_time last_seen = time_sub(env_wall(l->control->loop), departed);
     struct filelist_file needs;
     bool is_known = replica_needs(l->control, r, last_seen, &needs);
-    sql_time_text(departed ? last_seen : r->since_wall, since);
+    sql_time_text(time_is_set(departed) ? last_seen : r->since_wall, since);
     TABLE_ROW(l->table, cluster_id(l->control->cluster), r->server_id, r->peer, r->user,
-              REPLICA_STATUS_NAMES[departed   ? REPLICA_IS_GONE
-                                   : r->waits ? REPLICA_IS_AHEAD
-                                              : REPLICA_IS_CONNECTED],
+              REPLICA_STATUS_NAMES[time_is_set(departed) ? REPLICA_IS_GONE
+                                   : r->waits            ? REPLICA_IS_AHEAD
+                                                         : REPLICA_IS_CONNECTED],
               r->file, r->position);
     put_behind(l, r);
     table_text(l->table, since);
@@ -63,7 +63,7 @@ static void put_replica(void *arg, const struct serve_replica *r, uint64_t depar
 static void put_refused(const struct local_list *l)
 {
     const struct refused_client *c;
-    uint64_t now = env_wall(l->control->loop);
+    struct wall_time now = env_wall(l->control->loop);
     for (size_t at = 0; (c = refused_next(serve_refused(l->control->serve), &at, now));) {
         char since[SQL_TIME_SIZE];
         sql_time_text(c->since, since);

@@ -11,7 +11,7 @@ void sql_put_verification(struct table *table, const struct control *control, ui
     const struct state *state = cluster_state(control->cluster);
     const struct verification *v = verifications_get(state, server_id);
     const struct stored_pass *pass = verification_full_pass(v);
-    uint64_t now = env_wall(control->loop) / 1000000, at = verification_time(v);
+    uint64_t now = wall_time_s(env_wall(control->loop)), at = verification_time(v);
     table_text(table, server_id == servers_source_id(state)
                           ? nullptr
                           : SERVER_MATCH_NAMES[verification_match(v)]);
@@ -23,7 +23,7 @@ void sql_put_verify_seconds(struct table *table, const struct control *control, 
 {
     int64_t seconds =
         verification_duration(verifications_get(cluster_state(control->cluster), server_id),
-                              env_wall(control->loop) / 1000000);
+                              wall_time_s(env_wall(control->loop)));
     table_number_if(table, seconds >= 0, (uint64_t)seconds);
 }
 
@@ -36,7 +36,7 @@ void sql_show_verification(struct sql_call *call)
     }
     struct table *table = table_for(ANSWER_VERIFICATION);
     verification_put_hex(verifications_get(cluster_state(call->control->cluster), server_id), &hex);
-    TABLE_ROW(table, env_wall(call->control->loop) / 1000000, buf_cstr(&hex));
+    TABLE_ROW(table, wall_time_s(env_wall(call->control->loop)), buf_cstr(&hex));
     reply_rows(call->reply, table);
 }
 

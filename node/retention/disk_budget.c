@@ -19,7 +19,7 @@
 /* bytes that a fetch leaves for the Raft log, on a disk that is not shared */
 #define LOG_ROOM (256ull << 20)
 
-constexpr int REPORT_VALID_S = 2;
+constexpr struct duration REPORT_VALID_TIME = SECONDS(2);
 
 static uint64_t less_by(uint64_t a, uint64_t b)
 {
@@ -110,7 +110,7 @@ struct disk_need disk_cluster_need(const struct control *control)
     struct disk_need most = {};
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         /* a member that is copying files gets no purge, so its disk would not get emptier */
-        bool counts = m->reported && m->age < REPORT_VALID_S * ENV_S && !m->to_fetch;
+        bool counts = m->reported && time_lt(m->age, REPORT_VALID_TIME) && !m->to_fetch;
         struct disk_need need = m->self  ? disk_own_need(control)
                                 : counts ? m->need.disk
                                          : (struct disk_need){};

@@ -24,10 +24,9 @@
 #define LEAST_DEFAULT_BYTES (UINT64_C(50) << 30)
 #define NO_FILE SIZE_MAX
 
-constexpr int SECOND_US = 1000000;
 /* while a reader is connected, this is stored 20x in the time of its hold */
 constexpr int SEEN_STEPS = 20;
-constexpr int SEEN_MAX_S = 600; /* but at least this often */
+constexpr struct duration SEEN_MAX = SECONDS(600); /* but at least this often */
 
 static const struct state *state_of(const struct control *control)
 {
@@ -182,16 +181,16 @@ bool holds_is_connected(const struct control *control, const struct user_account
     return see_reader(control, account, place).is_connected;
 }
 
-static uint64_t seconds_since(const struct control *control, uint64_t wall)
+static uint64_t seconds_since(const struct control *control, struct wall_time wall)
 {
-    uint64_t now = env_wall(control->loop);
-    return now > wall ? (now - wall) / SECOND_US : 0;
+    struct wall_time now = env_wall(control->loop);
+    return duration_s(time_diff_or_zero(now, wall));
 }
 
 static uint64_t seen_step(const struct user_account *a)
 {
     uint64_t step = a->hold.seconds / SEEN_STEPS + 1;
-    return step < SEEN_MAX_S ? step : SEEN_MAX_S;
+    return step < duration_s(SEEN_MAX) ? step : duration_s(SEEN_MAX);
 }
 
 /* ---- changing a place ---- */
@@ -225,7 +224,7 @@ static void set_files(const struct state *state, struct record_place *p, size_t 
 static void give_up(struct control *control, const struct user_account *a, struct record_place p,
                     const char *why)
 {
-    uint64_t now = env_wall(control->loop);
+    struct wall_time now = env_wall(control->loop);
     struct entry_alarm e = {.verb = ALARM_BEGIN,
                             .alarm = {.kind = ALARM_HOLD_GIVEN_UP, .since = now, .until = now}};
     LOCAL_BUF(entry, ENTRY_MAX);
@@ -303,7 +302,8 @@ static const char *reason_to_give_up(const struct control *control, const struct
         return "they are larger than the account's --hold-max";
     }
     /* After all nodes were down, the readers need time to come back. */
-    uint64_t come_back = a->hold.seconds < COME_BACK_S ? a->hold.seconds : COME_BACK_S;
+    uint64_t come_back = a->hold.seconds < duration_s(COME_BACK_TIME) ? a->hold.seconds
+                                                                      : duration_s(COME_BACK_TIME);
     return seconds_since(control, p->seen_at) > a->hold.seconds + seen_step(a) &&
                    seconds_since(control, control->started_wall) > come_back
                ? "it has been away for longer than the account's --hold"
@@ -360,7 +360,7 @@ static uint32_t find_free_slot(const struct state *state)
 static void add_first_place(struct control *control, const struct user_account *a)
 {
     const struct state *state = state_of(control);
-    uint64_t now = env_wall(control->loop);
+    struct wall_time now = env_wall(control->loop);
     struct record_place p = {
         .slot = find_free_slot(state), .hold = a->hold.id, .next_at = now, .seen_at = now};
     size_t at = first_within(state, filelist_after_gap(state->files),
@@ -391,7 +391,7 @@ static bool add_reader(struct control *control, const struct user_account *a, si
         return false;
     }
     size_t held = first && held_file(state, first) < needs ? held_file(state, first) : needs;
-    uint64_t now = env_wall(control->loop);
+    struct wall_time now = env_wall(control->loop);
     struct record_place added = {.slot = reused ? reused->slot : find_free_slot(state),
                                  .hold = a->hold.id,
                                  .has_reader = true,
@@ -458,7 +458,7 @@ static void find_place_problem(const struct control *control, const struct user_
                             bytes >> 20, holds_max_bytes(control, a) >> 20);
     } else if (away > a->hold.seconds / 2 + seen_step(a)) {
         char until[SQL_TIME_SIZE];
-        sql_time_text(p->seen_at + a->hold.seconds * SECOND_US, until);
+        sql_time_text(time_add(p->seen_at, SECONDS(a->hold.seconds)), until);
         found = problem_add(
             list, PROBLEM_hold_at_risk, name.text,
             "this reader has been away for half of its hold; its files are released after %s",

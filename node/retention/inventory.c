@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-constexpr int LEASE_S = 600;
-constexpr int LEASE_MIN_S = 30;
+constexpr struct duration LEASE_TIME = SECONDS(600);
+constexpr struct duration LEASE_MIN = SECONDS(30);
 
 void inventory_note_term(struct control *control)
 {
@@ -38,9 +38,10 @@ static bool inventory_has_lease(const struct control *control, const struct base
                                 uint64_t interval)
 {
     const struct backup_leases *leases = &control->retention->backup_leases;
-    uint64_t age = (env_now(control->loop) - leases->renewed_at[b->slot]) / ENV_S;
-    bool blocks = b->state == BACKUP_RUNNING && interval && age >= interval && age >= LEASE_MIN_S;
-    return leases->term != cluster_term(control->cluster) || (age < LEASE_S && !blocks);
+    struct duration age = duration_whole_s(env_since(control->loop, leases->renewed_at[b->slot]));
+    bool blocks = b->state == BACKUP_RUNNING && interval && time_ge(age, SECONDS(interval)) &&
+                  time_ge(age, LEASE_MIN);
+    return leases->term != cluster_term(control->cluster) || (time_lt(age, LEASE_TIME) && !blocks);
 }
 
 static int inventory_by_number(const void *a, const void *b)
@@ -114,7 +115,7 @@ struct inventory inventory_take(const struct control *control)
     const struct state *state = cluster_state(control->cluster);
     struct inventory inventory = {
         .set = {.all = mem_array(state->records.n + 1, sizeof(struct backup_facts)),
-                .now = env_wall(control->loop) / 1000000,
+                .now = wall_time_s(env_wall(control->loop)),
                 .epoch = state_archive(state)->epoch,
                 .interval = setting_number(state, SETTING_ID_backup_interval),
                 .expire = setting_number(state, SETTING_ID_archive_expire)},

@@ -70,14 +70,14 @@ static void search_own_need(const struct control *control, struct need_search *s
     *s = (struct need_search){.files = state->files,
                               .at = filelist_count(state->files),
                               .margin = setting_number(state, SETTING_ID_replica_margin)};
-    uint64_t grace = setting_number(state, SETTING_ID_replica_grace),
-             up = env_wall(control->loop) - control->started_wall;
-    if (up < (grace < COME_BACK_S ? grace : COME_BACK_S) * 1000000) {
+    struct duration grace = setting_duration(state, SETTING_ID_replica_grace),
+                    up = time_diff(env_wall(control->loop), control->started_wall);
+    if (time_lt(up, time_min(grace, COME_BACK_TIME))) {
         s->at = 0;
         s->need.cause = NEED_JUST_STARTED;
-        s->need.up_s = (uint32_t)(up / 1000000);
+        s->need.up_s = (uint32_t)duration_s(up);
     } else if (control->serve) {
-        serve_each_need(control->serve, grace * ENV_S, check_replica, s);
+        serve_each_need(control->serve, grace, check_replica, s);
     }
 }
 
@@ -97,23 +97,25 @@ void purge_own_need(const struct control *control, struct cluster_need *need)
     need->disk = disk_own_need(control);
 }
 
-static uint64_t silence_of(const struct control *control, const struct cluster_member_info *m)
+static struct duration silence_of(const struct control *control,
+                                  const struct cluster_member_info *m)
 {
-    return m->reported ? m->age : (env_wall(control->loop) - control->started_wall) * 1000;
+    return m->reported ? m->age : time_diff(env_wall(control->loop), control->started_wall);
 }
 
 size_t purge_oldest_need(const struct control *control)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];
     size_t n = cluster_infos(control->cluster, infos, CLUSTER_MEMBERS_MAX), at;
-    uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace);
+    struct duration grace = setting_duration(cluster_state(control->cluster),
+                                             SETTING_ID_replica_grace);
     struct need_search s;
     search_own_need(control, &s);
     for (const struct cluster_member_info *m = infos; m < infos + n; m++) {
         if (m->self || m->role == CLUSTER_INVITED) {
             continue;
         }
-        if (!m->polled && silence_of(control, m) <= grace * ENV_S) {
+        if (!m->polled && time_le(silence_of(control, m), grace)) {
             return 0;
         }
         if (m->polled && m->need.era && filelist_find(s.files, m->need.era, m->need.name, &at)) {
@@ -152,13 +154,15 @@ static void plan_keep(struct purge_plan *plan, size_t at, const struct cluster_n
 }
 
 /* Returns the time after which the replicas of a silent member do not count any more. */
-static uint64_t patience(const struct control *control)
+static struct duration patience(const struct control *control)
 {
-    uint64_t grace = setting_number(cluster_state(control->cluster), SETTING_ID_replica_grace);
-    return (disk_cluster_need(control).urgent && grace > COME_BACK_S ? COME_BACK_S : grace) * ENV_S;
+    struct duration grace = setting_duration(cluster_state(control->cluster),
+                                             SETTING_ID_replica_grace);
+    return disk_cluster_need(control).urgent && time_gt(grace, COME_BACK_TIME) ? COME_BACK_TIME
+                                                                               : grace;
 }
 
-static void keep_all_for(const struct cluster_member_info *m, uint64_t time_left,
+static void keep_all_for(const struct cluster_member_info *m, struct duration time_left,
                          struct purge_plan *plan)
 {
     plan->n = 0;
@@ -168,21 +172,21 @@ static void keep_all_for(const struct cluster_member_info *m, uint64_t time_left
         plan->why, sizeof plan->why,
         "node %llu at %.80s cannot be asked what its replicas need (%.100s); if it stays unreachable, it will be ignored in %llu s",
         (unsigned long long)m->id, m->address, m->up ? "it does not answer" : m->trouble,
-        (unsigned long long)(time_left / ENV_S + 1));
+        (unsigned long long)duration_s(time_add(duration_whole_s(time_left), SECONDS(1))));
 }
 
 static void check_member(const struct control *control, const struct cluster_member_info *m,
                          struct purge_plan *plan)
 {
-    uint64_t silent = silence_of(control, m), most = patience(control);
+    struct duration silent = silence_of(control, m), most = patience(control);
     size_t at;
-    if (m->self || (!m->polled && (silent > most || m->role == CLUSTER_INVITED))) {
+    if (m->self || (!m->polled && (time_gt(silent, most) || m->role == CLUSTER_INVITED))) {
         return;
     }
     /* If a disk is almost full, a wait of an hour for the member may stop the commits. Then its
      * last report counts. */
     if (!m->polled && !(m->reported && disk_cluster_need(control).keep)) {
-        keep_all_for(m, most - silent, plan);
+        keep_all_for(m, time_sub(most, silent), plan);
     } else if (m->need.era && filelist_find(cluster_state(control->cluster)->files, m->need.era,
                                             m->need.name, &at)) {
         plan_keep(plan, at, &m->need, m->id,
@@ -297,17 +301,18 @@ void purge_entry(const struct state *state, size_t n, struct buf *entry)
 
 /* ---- removing files automatically ---- */
 
-/* Happy path: every LOOK_S seconds, while this node leads and a limit is set, this node finds out
- * how many of the oldest files exceed the total size, and how many are too old. Storage reads the
- * times from the files. The larger number of files is due. The members are asked what their
+/* Happy path: every LOOK_TIME, while this node leads and a limit is set, this node finds
+ * out how many of the oldest files exceed the total size, and how many are too old. Storage reads
+ * the times from the files. The larger number of files is due. The members are asked what their
  * replicas need, and the due files are purged up to the first one that a replica needs.
  *
  * Failure modes: a file whose time cannot be read stays, and an error is logged. A due file that a
  * replica needs stays, and a warning names it once. */
 
-constexpr int LOOK_S = 10;           /* seconds between two checks */
-constexpr int HURRIED_LOOK_S = 2;    /* the same, while a disk may fill soon */
-constexpr int ARCHIVE_BEHIND_S = 10; /* seconds in which a working archive takes a closed file */
+constexpr struct duration LOOK_TIME = SECONDS(10);        /* the time between two checks */
+constexpr struct duration HURRIED_LOOK_TIME = SECONDS(2); /* the same, while a disk may fill soon */
+/* the time in which a working archive takes a closed file */
+constexpr struct duration ARCHIVE_BEHIND_TIME = SECONDS(10);
 
 static const struct state *state_of(const struct retention *r)
 {
@@ -332,7 +337,7 @@ static void start_next_check(struct retention *r)
 {
     r->busy = false;
     if (r->leading && !r->stopped) {
-        env_timer_start(&r->timer, (r->is_hurried ? HURRIED_LOOK_S : LOOK_S) * ENV_S);
+        env_timer_start(&r->timer, r->is_hurried ? HURRIED_LOOK_TIME : LOOK_TIME);
     }
 }
 
@@ -361,14 +366,14 @@ static void update_held_alarm(struct retention *r, const struct purge_plan *plan
 static bool archive_is_behind(struct retention *r)
 {
     const struct state *state = state_of(r);
-    uint64_t now = env_now(r->control->loop);
+    struct instant now = env_now(r->control->loop);
     size_t at;
     if (!r->awaited.era || !filelist_find(state->files, r->awaited.era, r->awaited.name, &at) ||
         state_archive_next(state) >= at) {
         filelist_get(state->files, filelist_count(state->files) - 1, &r->awaited);
         r->awaited_since = now;
     }
-    return now - r->awaited_since >= ARCHIVE_BEHIND_S * ENV_S;
+    return time_ge(time_diff(now, r->awaited_since), ARCHIVE_BEHIND_TIME);
 }
 
 /* Extends the plan until it frees `bytes`, but not beyond file number `end`. */
@@ -480,7 +485,7 @@ static void check_retention(struct env_timer *timer)
 {
     struct retention *r = CONTAINER_OF(timer, struct retention, timer);
     uint64_t age = setting_number(state_of(r), SETTING_ID_binlog_expire_logs_seconds);
-    uint64_t now = env_wall(r->control->loop) / 1000000;
+    uint64_t now = wall_time_s(env_wall(r->control->loop));
     if (!r->leading || r->stopped || r->busy) {
         return;
     }
@@ -510,10 +515,10 @@ static void check_disks(struct env_timer *timer)
     source_wait_for_room(r->control->source,
                          need.is_out_of_room && !source_change_unfinished(state_of(r)));
     if (need.keep && !r->is_hurried && !r->busy) {
-        env_timer_start(&r->timer, 0);
+        env_timer_start(&r->timer, DURATION_ZERO);
     }
     if (r->leading) {
-        env_timer_start(timer, ENV_S);
+        env_timer_start(timer, SECONDS(1));
     }
 }
 
@@ -523,17 +528,17 @@ void retention_leading(struct retention *r, bool leading)
     r->warned_of[0] = '\0';
     r->is_hurried = false;
     if (!r->stopped) {
-        env_timer_start(&r->disk_timer, 0);
+        env_timer_start(&r->disk_timer, DURATION_ZERO);
     }
     if (leading && !r->busy && !r->stopped) {
-        env_timer_start(&r->timer, LOOK_S * ENV_S);
+        env_timer_start(&r->timer, LOOK_TIME);
     }
 }
 
 void retention_settings_changed(struct retention *r)
 {
     if (r->leading && !r->busy && !r->stopped) {
-        env_timer_start(&r->timer, ENV_S);
+        env_timer_start(&r->timer, SECONDS(1));
     }
 }
 

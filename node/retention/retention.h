@@ -11,8 +11,8 @@
 
 #include "node/admin/control.h"
 
-/* seconds; by default replicas try to connect again after this time */
-constexpr int COME_BACK_S = 60;
+/* by default replicas try to connect again after this time */
+constexpr struct duration COME_BACK_TIME = SECONDS(60);
 
 /* The result of purge_plan. The numbers count in the list of files, which may begin with files that
  * are only in the archive. */

@@ -6,11 +6,10 @@
 #include "node/retention/uploaders.h"
 #include "storage/store.h"
 
-/* Times are in ns of the loop's clock. */
 struct backup_leases {
     uint64_t term;
-    uint64_t renewed_at[BASE_BACKUPS_MAX]; /* by slot */
-    uint64_t hurry_until; /* a command is waiting for the archive to reach a position */
+    struct instant renewed_at[BASE_BACKUPS_MAX]; /* by slot */
+    struct instant hurry_until; /* a command is waiting for the archive to reach a position */
 };
 
 struct retention {
@@ -23,7 +22,7 @@ struct retention {
 
     /* capacity.c */
     uint64_t counted_bytes; /* the part of lag_total that needs no record any more */
-    uint64_t store_history_at;
+    struct instant store_history_at;
     bool is_storing_history;
 
     /* retention.c */
@@ -34,7 +33,7 @@ struct retention {
     bool leading, busy, stopped;
     bool is_hurried;              /* the archive is behind, or a disk is almost full */
     struct filelist_file awaited; /* the newest file at the time `awaited_since` */
-    uint64_t awaited_since;
+    struct instant awaited_since;
     struct filelist_file stays;     /* the oldest file that age and total size allow to stay */
     char warned_of[FILE_NAME_SIZE]; /* the last warning was about this file */
 };

@@ -39,7 +39,7 @@ static void put_file_name(struct table *t, uint64_t era, const char *name)
 static void put_second(struct table *t, uint32_t second)
 {
     char text[SQL_TIME_SIZE];
-    sql_time_text(second * UINT64_C(1000000), text);
+    sql_time_text(wall_time_from_s(second), text);
     table_text(t, second ? text : nullptr);
 }
 
@@ -285,7 +285,7 @@ void sql_report_archive(struct sql_call *call)
     uploaders_slot(call->control, node)->epoch = epoch;
     struct table *t = table_for(ANSWER_ORDER);
     /* A backup may end with probes, which are not normally uploaded on their own. */
-    bool hurries = env_now(call->env) < call->control->retention->backup_leases.hurry_until;
+    bool hurries = time_lt(env_now(call->env), call->control->retention->backup_leases.hurry_until);
     TABLE_ROW(t, a->epoch, a->running ? "yes" : "no", chosen == node ? "yes" : "no",
               hurries || uploaders_have_work(call->control) ? "yes" : "no", a->url, a->cluster,
               a->credentials_file, a->ca_file, a->key_file, a->next_era, a->next_file, a->expired);

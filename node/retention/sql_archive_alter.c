@@ -281,7 +281,7 @@ static bool apply_stored(struct control *control, const struct archive_step *ste
     a->next_offset = step->offset;
     /* A new era repeats older transactions. But a client can also set a time in the future. */
     if (step->time &&
-        (step->time > a->last_time || a->last_time > env_wall(control->loop) / 1000000)) {
+        (step->time > a->last_time || a->last_time > wall_time_s(env_wall(control->loop)))) {
         a->last_time = (uint32_t)step->time;
     }
     uploaders_progressed(control);
@@ -311,7 +311,7 @@ static bool apply_expire(struct control *control, const struct archive_step *ste
     limit = least(least(limit, backups.oldest_need), first + EXPIRE_AT_ONCE);
     struct filelist_walk w;
     /* The uploader has judged the age already. But one wrong clock must not empty the archive. */
-    if (a->expired[0] || !expire || step->time + expire >= env_wall(control->loop) / 1000000) {
+    if (a->expired[0] || !expire || step->time + expire >= wall_time_s(env_wall(control->loop))) {
         return false;
     }
     for (filelist_walk_begin(&w, state->files, first); end < limit && filelist_walk_next(&w);

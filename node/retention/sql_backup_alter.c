@@ -15,7 +15,7 @@
 #include "raft/state/servers.h"
 #include "raft/state/verifications.h"
 
-constexpr int ID_AGE_MAX_S = 300;
+constexpr struct duration ID_AGE_MAX = SECONDS(300);
 
 /* The strings belong to the statement, which lives until the reply. */
 struct backup_step {
@@ -78,8 +78,8 @@ static bool backup_new_record(struct backup_change *c)
     bool is_taken[BASE_BACKUPS_MAX + 1] = {false};
     char earliest[BACKUP_ID_SIZE], latest[BACKUP_ID_SIZE];
     /* Otherwise a host could have an unrecorded backup deleted, by failing under its id. */
-    inventory_make_id(earliest, set->now - ID_AGE_MAX_S, 0);
-    inventory_make_id(latest, set->now + ID_AGE_MAX_S, 0);
+    inventory_make_id(earliest, set->now - duration_s(ID_AGE_MAX), 0);
+    inventory_make_id(latest, set->now + duration_s(ID_AGE_MAX), 0);
     if (strcmp(c->step->id, earliest) < 0 || strcmp(c->step->id, latest) > 0) {
         return reply_fail(c->reply, ERROR_invalid_argument,
                           "the id of a new backup must begin with the current time");

@@ -6,7 +6,7 @@
 static void put_backup_time(struct table *t, uint64_t seconds)
 {
     char text[SQL_TIME_SIZE];
-    sql_time_text(seconds * 1000000, text);
+    sql_time_text(wall_time_from_s(seconds), text);
     table_text(t, seconds ? text : nullptr);
 }
 
@@ -17,7 +17,7 @@ static void put_external_backup(struct table *t, const struct state *state,
               inventory_external_has_binlog(state, b) ? "yes" : "no", "no", BACKUP_EXTERNAL,
               nullptr, nullptr, nullptr);
     table_text(t, nullptr);
-    put_backup_time(t, b->since / 1000000);
+    put_backup_time(t, wall_time_s(b->since));
     TABLE_2(t, nullptr, nullptr);
     table_printf(t, "%" PRIu64 "/%s", b->era, b->file);
     table_text(t, b->gtids);
@@ -69,7 +69,7 @@ void sql_show_backup_id(struct sql_call *call)
     if (!server_id) {
         env_random(call->env, &server_id, sizeof server_id);
     }
-    inventory_make_id(id, env_wall(call->env) / 1000000, server_id);
+    inventory_make_id(id, wall_time_s(env_wall(call->env)), server_id);
     TABLE_ROW(t, id);
     reply_rows(call->reply, t);
 }
@@ -78,7 +78,7 @@ void sql_show_backup_id(struct sql_call *call)
  * the GTIDs in the log names the end of the log, and the caller then asks about that position. */
 void sql_check_archived(struct sql_call *call)
 {
-    constexpr int HURRY_S = 3;
+    constexpr struct duration HURRY_TIME = SECONDS(3);
     const struct state *state = cluster_state(call->control->cluster);
     const struct record_archive *a = state_archive(state);
     const char *text = sql_take_string(call), *name = state->file.name;
@@ -102,8 +102,7 @@ void sql_check_archived(struct sql_call *call)
                                          (offset <= a->next_offset || offset <= STORE_MAGIC));
         TABLE_ROW(t, is_archived ? "yes" : "no", era, name, offset);
         if (!is_archived) {
-            call->control->retention->backup_leases.hurry_until = env_now(call->env) +
-                                                                  HURRY_S * ENV_S;
+            call->control->retention->backup_leases.hurry_until = env_after(call->env, HURRY_TIME);
         }
     }
     reply_rows(call->reply, t);

@@ -57,9 +57,9 @@ static void capacity_check_retention(struct capacity_check *c)
 
 static void capacity_check_holds(struct capacity_check *c)
 {
-    constexpr int ORDINARY_LAG_S = 600;
+    constexpr struct duration ORDINARY_LAG = SECONDS(600);
     uint64_t most = setting_number(c->state, SETTING_ID_replica_holds_most);
-    if (most && most < binlog_rate_bytes(c->rate, ORDINARY_LAG_S)) {
+    if (most && most < binlog_rate_bytes(c->rate, duration_s(ORDINARY_LAG))) {
         WARN(
             c, SETTING_ID_replica_holds_most,
             "%s are %s of binlog, so a short lag raises an alarm. Raise it, or set it to its default",

@@ -12,7 +12,7 @@ static void put_place(const struct control *control, const struct user_account *
     bool is_held = p->state == PLACE_HELD, is_connected = holds_is_connected(control, a, p);
     char file[FILE_NAME_SIZE + 24], until[SQL_TIME_SIZE];
     snprintf(file, sizeof file, "%" PRIu64 "/%s", p->era, p->file);
-    sql_time_text(p->seen_at + a->hold.seconds * 1000000, until);
+    sql_time_text(time_add(p->seen_at, SECONDS(a->hold.seconds)), until);
     TABLE_ROW(table, a->name, a->host);
     table_number_if(table, p->has_reader, p->server_id);
     table_text(table, !is_held        ? "given up"

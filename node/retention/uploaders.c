@@ -15,10 +15,12 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int SILENT_S = 5; /* seconds without a report after which a member is replaced */
-constexpr int OTHERS_S = 3; /* seconds for which a new leader waits for another member to offer */
-/* seconds after which a failure no longer counts against a member */
-constexpr int FORGIVEN_S = 600;
+/* the time without a report after which a member is replaced */
+constexpr struct duration SILENT_TIME = SECONDS(5);
+/* the time for which a new leader waits for another member to offer */
+constexpr struct duration OTHERS_TIME = SECONDS(3);
+/* the time after which a failure no longer counts against a member */
+constexpr struct duration FORGIVEN_TIME = SECONDS(600);
 
 const struct uploaders *uploaders_known(const struct control *control)
 {
@@ -59,7 +61,7 @@ struct uploader *uploaders_slot(struct control *control, uint64_t id)
         if (m->id == id) {
             return m;
         }
-        oldest = m->reported_at < oldest->reported_at ? m : oldest;
+        oldest = time_lt(m->reported_at, oldest->reported_at) ? m : oldest;
     }
     *oldest = (struct uploader){.id = id, .reported_at = env_now(control->loop)};
     return oldest;
@@ -68,7 +70,7 @@ struct uploader *uploaders_slot(struct control *control, uint64_t id)
 enum uploader_state uploaders_state(const struct control *control, uint64_t id)
 {
     const struct uploader *m = uploaders_find(control, id);
-    if (!m->id || env_now(control->loop) - m->reported_at > SILENT_S * ENV_S) {
+    if (!m->id || time_gt(env_since(control->loop, m->reported_at), SILENT_TIME)) {
         return UPLOADER_SILENT;
     }
     return m->state == UPLOADER_READY && control->retention->uploaders.chosen == id
@@ -79,8 +81,9 @@ enum uploader_state uploaders_state(const struct control *control, uint64_t id)
 /* The lower, the better suited: 0 for a follower without a recent failure, 1 for such a leader. */
 static uint64_t uploader_rank(const struct control *control, const struct uploader *m)
 {
-    bool has_failed = m->failed_at && env_now(control->loop) - m->failed_at < FORGIVEN_S * ENV_S;
-    return has_failed ? 2 + m->failed_at : m->id == cluster_id(control->cluster);
+    bool has_failed = time_is_set(m->failed_at) &&
+                      time_lt(env_since(control->loop, m->failed_at), FORGIVEN_TIME);
+    return has_failed ? 2 + instant_ns(m->failed_at) : m->id == cluster_id(control->cluster);
 }
 
 static void choose_uploader(const struct control *control, struct uploaders *u)
@@ -98,7 +101,7 @@ static void choose_uploader(const struct control *control, struct uploaders *u)
         return;
     }
     bool is_early = best && best->id == self && cluster_voters(control->cluster) > 1 &&
-                    env_now(control->loop) - u->began_at < OTHERS_S * ENV_S;
+                    time_lt(env_since(control->loop, u->began_at), OTHERS_TIME);
     u->chosen = best && !is_early ? best->id : 0;
 }
 

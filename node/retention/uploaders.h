@@ -14,14 +14,14 @@
 
 struct control;
 
-/* Times are in ns of the loop's clock; 0: never. */
+/* A time of 0 means never. */
 struct uploader {
     uint64_t id; /* of the member; 0: the slot is free */
-    uint64_t reported_at;
+    struct instant reported_at;
     uint64_t epoch; /* of the archive, in its last report */
     enum uploader_state state;
     /* its last failure */
-    uint64_t failed_at;
+    struct instant failed_at;
     bool differs;
     char error[400];
     /* the last step of a trial that it has done; see tools/backup/archive/trial.c */
@@ -36,7 +36,7 @@ struct uploader {
 /* Zero at first. It is emptied when the leader or the archive changes. */
 struct uploaders {
     uint64_t term, epoch;
-    uint64_t began_at, progress_at;
+    struct instant began_at, progress_at;
     uint64_t chosen; /* id of the member; 0: none */
     struct uploader all[CLUSTER_MEMBERS_MAX];
 };

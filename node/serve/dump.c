@@ -27,13 +27,13 @@
 #include <string.h>
 
 /* longest delay until the loop learns that a dump has moved */
-#define REPORT_EVERY (500 * ENV_MS)
+constexpr struct duration REPORT_EVERY = MILLISECONDS(500);
 
 /* A filter may hide nearly everything, so that the queue never fills. After this many bytes the
  * dump pauses, and the worker serves its other clients. */
 constexpr int EXAMINED_MAX = 8 << 20;
 /* time between two checks whether a dump gets the memory that it waits for */
-#define MEMORY_RETRY (50 * ENV_MS)
+constexpr struct duration MEMORY_RETRY = MILLISECONDS(50);
 
 /* ---- sending ---- */
 
@@ -48,7 +48,8 @@ static size_t queue_room(const struct dump *d)
     each = each < part ? each : part;
     each = each > DUMP_QUEUE_MIN ? each : DUMP_QUEUE_MIN;
     size_t used = env_stream_pending(d->session->stream) + d->put;
-    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) || d->rests_until ||
+    bool pauses = d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) ||
+                  time_is_set(d->rests_until) ||
                   (d->session->relay && relay_holds_back_dump(d->session->relay));
     return used + DUMP_EVENT < each && !pauses ? each - used : 0;
 }
@@ -237,18 +238,21 @@ static bool reads_old_file(const struct dump *d)
 /* Pauses a dump that reads an old binlog file while the node is saturated. All such dumps of a
  * worker share one allowance of time. A pause lasts at most a second, so that the replica does not
  * time out. */
-static void dump_give_way(struct dump *d, uint64_t began)
+static void dump_give_way(struct dump *d, struct instant began)
 {
     struct worker *w = d->session->worker;
-    uint64_t now = env_now(w->env), rest = store_rest_after(w->store, now - began);
-    if (rest && !d->rests_until && reads_old_file(d)) {
-        uint64_t until = (w->rests_until > began ? w->rests_until : began) + (now - began) + rest;
-        w->rests_until = until < now + ENV_S ? until : now + ENV_S;
+    struct instant now = env_now(w->env);
+    struct duration rest = store_rest_after(w->store, time_diff(now, began));
+    if (time_is_set(rest) && !time_is_set(d->rests_until) && reads_old_file(d)) {
+        struct instant until =
+            time_add(time_add(time_max(w->rests_until, began), time_diff(now, began)), rest);
+        w->rests_until = time_min(until, time_add(now, SECONDS(1)));
         /* A timer cannot wait for less, so shorter rests add up. */
-        d->rests_until = w->rests_until > now + ENV_MS ? w->rests_until : 0;
+        d->rests_until = time_gt(w->rests_until, time_add(now, MILLISECONDS(1))) ? w->rests_until
+                                                                                 : INSTANT_NONE;
     }
-    if (d->rests_until) {
-        env_timer_start(&d->pause, d->rests_until > now ? d->rests_until - now : 0);
+    if (time_is_set(d->rests_until)) {
+        env_timer_start(&d->pause, time_diff_or_zero(d->rests_until, now));
     }
 }
 
@@ -264,8 +268,8 @@ static void dump_send_events(struct dump *d)
     int rv = 1;
     size_t max;
     bool waits = false;
-    uint64_t began = env_now(d->session->env);
-    d->rests_until = d->rests_until > began ? d->rests_until : 0;
+    struct instant began = env_now(d->session->env);
+    d->rests_until = time_gt(d->rests_until, began) ? d->rests_until : INSTANT_NONE;
     while (!dump_is_over(d) && rv != 0 && (max = queue_room(d)) > 0) {
         rv = send_next_event(d, max, &em);
         if (rv == ITERATOR_ERA_END) {
@@ -295,7 +299,7 @@ static void dump_send_events(struct dump *d)
     dump_enter(d, rv ? DUMP_FULL : DUMP_SENDING);
     /* Nothing tells a dump that a relay has stopped holding it back. */
     if (d->examined >= EXAMINED_MAX || dump_filter_must_wait(d) || (rv && d->session->relay)) {
-        env_timer_start(&d->pause, d->examined >= EXAMINED_MAX ? 1 : MEMORY_RETRY);
+        env_timer_start(&d->pause, d->examined >= EXAMINED_MAX ? NANOSECONDS(1) : MEMORY_RETRY);
     }
     d->examined = 0;
     if ((rv == 0 && !waits) || (d->large.n > DUMP_EVENT && !dump_filter_is_busy(d))) {
@@ -380,19 +384,19 @@ static void send_heartbeat(struct dump *d)
 static void heartbeat_timer_fired(struct env_timer *timer)
 {
     struct dump *d = CONTAINER_OF(timer, struct dump, timer);
-    uint64_t now = env_now(d->session->env), due = d->last_sent + d->period;
+    struct instant now = env_now(d->session->env), due = time_add(d->last_sent, d->period);
     if (dump_is_over(d)) {
         return;
     }
-    if (now >= due) {
+    if (time_ge(now, due)) {
         if (d->phase != DUMP_FULL && !is_inside_transaction(d) &&
             env_stream_pending(d->session->stream) == 0) {
             send_heartbeat(d);
         }
-        due = now + d->period;
+        due = time_add(now, d->period);
     }
     if (!dump_is_over(d)) {
-        env_timer_start(&d->timer, due - now);
+        env_timer_start(&d->timer, time_diff(due, now));
     }
 }
 
@@ -466,7 +470,7 @@ void dump_begin(struct session *s, const struct packet *packet)
     env_stream_reset_at_death(s->stream);
     d->since_wall = env_wall(s->env);
     d->last_sent = env_now(s->env);
-    if (d->period) {
+    if (time_is_set(d->period)) {
         env_timer_start(&d->timer, d->period);
     }
     env_log(

@@ -39,9 +39,9 @@ enum dump_phase {
 
 struct dump {
     struct session *session;
-    enum dump_phase phase; /* set it with dump_enter */
-    LIST_ENTRY(dump) link; /* in the worker's list of dumps */
-    uint64_t rests_until;  /* the dump gives way to commits until then; 0: it does not */
+    enum dump_phase phase;      /* set it with dump_enter */
+    LIST_ENTRY(dump) link;      /* in the worker's list of dumps */
+    struct instant rests_until; /* the dump gives way to commits until then; 0: it does not */
 
     /* what the replica asked for */
     enum dump_mode mode;
@@ -65,8 +65,8 @@ struct dump {
     char *search_tables; /* it needs no rows of other tables than these; NULL: it needs all */
     uint32_t server_id;
     char uuid[UUID_TEXT_SIZE];
-    uint64_t period;     /* heartbeat interval, ns; 0: no heartbeats */
-    unsigned capability; /* @mariadb_slave_capability; 0: not set, as with MySQL's replicas */
+    struct duration period; /* heartbeat interval; 0: no heartbeats */
+    unsigned capability;    /* @mariadb_slave_capability; 0: not set, as with MySQL's replicas */
     bool non_block; /* the dump ends when everything was sent, instead of waiting for new events */
     bool semi_sync;
     bool heartbeat_v2;
@@ -144,11 +144,12 @@ struct dump {
     bool caught_up;         /* the replica is up to date: everything up to the watermark was sent */
     bool moved;             /* the position has changed since it was last reported to the loop */
     struct env_timer timer; /* for heartbeats */
-    uint64_t last_sent;
-    uint64_t waits_since; /* the iterator has had no event since; 0: it does not wait for a file */
-    uint64_t warn_at;     /* earliest time of the next warning that the archive cannot be read */
+    struct instant last_sent;
+    /* the iterator has had no event since; 0: it does not wait for a file */
+    struct instant waits_since;
+    struct instant warn_at; /* earliest time of the next warning that the archive cannot be read */
     uint64_t events;
-    uint64_t since_wall;
+    struct wall_time since_wall;
 };
 
 static inline bool dump_is_over(const struct dump *d)

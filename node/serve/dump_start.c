@@ -22,7 +22,7 @@
 #include <strings.h>
 
 /* shortest heartbeat interval */
-#define PERIOD_MIN ENV_MS
+constexpr struct duration PERIOD_MIN = MILLISECONDS(1);
 
 /* For each phase, the phases that may follow it, as bits. */
 static const unsigned next_phases[] = {[DUMP_JUDGING] = 1u << DUMP_CATCHING_UP | 1u << DUMP_OPENING,
@@ -124,20 +124,20 @@ void dump_put_stand_in(struct dump *d)
 
 bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
 {
-    constexpr int WARN_EVERY_S = 60;
-    constexpr int STARVED_S = 10;
+    constexpr struct duration WARN_EVERY = SECONDS(60);
+    constexpr struct duration STARVED_TIME = SECONDS(10);
     if (rv != ITERATOR_WAITS && (rv != ITERATOR_UNAVAILABLE || d->is_search || d->non_block)) {
-        d->waits_since = 0;
+        d->waits_since = INSTANT_NONE;
         return false;
     }
-    uint64_t now = env_now(d->session->env);
-    d->waits_since = d->waits_since ? d->waits_since : now;
-    bool is_starved = now - d->waits_since > STARVED_S * ENV_S;
+    struct instant now = env_now(d->session->env);
+    d->waits_since = time_is_set(d->waits_since) ? d->waits_since : now;
+    bool is_starved = time_gt(time_diff(now, d->waits_since), STARVED_TIME);
     if (is_starved) {
         d->session->worker->host->counters->starved_at = now;
     }
-    if ((is_starved || rv == ITERATOR_UNAVAILABLE) && now >= d->warn_at) {
-        d->warn_at = now + WARN_EVERY_S * ENV_S;
+    if ((is_starved || rv == ITERATOR_UNAVAILABLE) && time_ge(now, d->warn_at)) {
+        d->warn_at = time_add(now, WARN_EVERY);
         env_log(d->session->env, ENV_WARN, "dump waits for the archive id=%lu who=%s why=\"%s\"",
                 (unsigned long)d->session->sql.connection_id, session_name(d->session).text,
                 em->text);
@@ -321,9 +321,9 @@ static void read_replica_variables(struct dump *d, bool mariadb_log)
     const char *checksum = replica_variable(s, "source_binlog_checksum", "master_binlog_checksum");
     const char *uuid_given = replica_variable(s, "replica_uuid", "slave_uuid");
     uint8_t uuid[16];
-    d->period =
-        parse_number(replica_variable(s, "source_heartbeat_period", "master_heartbeat_period"));
-    d->period = d->period > 0 && d->period < PERIOD_MIN ? PERIOD_MIN : d->period;
+    d->period = NANOSECONDS(
+        parse_number(replica_variable(s, "source_heartbeat_period", "master_heartbeat_period")));
+    d->period = time_is_set(d->period) && time_lt(d->period, PERIOD_MIN) ? PERIOD_MIN : d->period;
     d->semi_sync =
         parse_number(replica_variable(s, "rpl_semi_sync_replica", "rpl_semi_sync_slave")) > 0;
     d->capability = (unsigned)parse_number(sql_vars_get(s->sql.vars, "mariadb_slave_capability"));

@@ -8,20 +8,20 @@ static struct refused_client *refused_find(struct refused *r, const char *user, 
 {
     for (size_t i = 0; i < REFUSED_MAX; i++) {
         struct refused_client *c = &r->clients[i];
-        if (c->last && !strcmp(c->user, user) && !strcmp(c->host, host)) {
+        if (time_is_set(c->last) && !strcmp(c->user, user) && !strcmp(c->host, host)) {
             return c;
         }
     }
     return nullptr;
 }
 
-void refused_add(struct refused *r, const char *user, const char *host, uint64_t now)
+void refused_add(struct refused *r, const char *user, const char *host, struct wall_time now)
 {
     struct refused_client *c = refused_find(r, user, host);
     if (!c) {
         c = &r->clients[0];
         for (size_t i = 1; i < REFUSED_MAX; i++) {
-            c = r->clients[i].last < c->last ? &r->clients[i] : c;
+            c = time_lt(r->clients[i].last, c->last) ? &r->clients[i] : c;
         }
         *c = (struct refused_client){.since = now};
         snprintf(c->user, sizeof c->user, "%s", user);
@@ -38,11 +38,11 @@ void refused_passed(struct refused *r, const char *user, const char *host)
     }
 }
 
-const struct refused_client *refused_next(const struct refused *r, size_t *at, uint64_t now)
+const struct refused_client *refused_next(const struct refused *r, size_t *at, struct wall_time now)
 {
     while (*at < REFUSED_MAX) {
         const struct refused_client *c = &r->clients[(*at)++];
-        if (c->last && now < c->last + (uint64_t)REFUSED_SHOWN_S * 1000000) {
+        if (time_is_set(c->last) && time_lt(now, time_add(c->last, REFUSED_SHOWN_TIME))) {
             return c;
         }
     }

@@ -9,29 +9,31 @@
 #ifndef HOLDFAST_NODE_SERVE_REFUSED_H
 #define HOLDFAST_NODE_SERVE_REFUSED_H
 
+#include "protocol/base/time.h"
+
 #include <stddef.h>
 #include <stdint.h>
 
-/* REFUSED_MAX: clients on the list. REFUSED_SHOWN_S: seconds that a client stays on it. */
+/* REFUSED_MAX: clients on the list. REFUSED_SHOWN_TIME: seconds that a client stays on it. */
 constexpr int REFUSED_MAX = 16;
-constexpr int REFUSED_SHOWN_S = 86400;
+constexpr struct duration REFUSED_SHOWN_TIME = SECONDS(86400);
 
 struct refused_client {
     char user[97];
     char host[64]; /* address, without port */
-    /* first and last refusal, by the wall clock, in microseconds; `last` is 0 if the entry is
-     * free */
-    uint64_t since, last;
+    /* first and last refusal; `last` is 0 if the entry is free */
+    struct wall_time since, last;
 };
 
 struct refused {
     struct refused_client clients[REFUSED_MAX];
 };
 
-void refused_add(struct refused *r, const char *user, const char *host, uint64_t now);
+void refused_add(struct refused *r, const char *user, const char *host, struct wall_time now);
 /* Removes the client from the list, because it has logged in. */
 void refused_passed(struct refused *r, const char *user, const char *host);
 /* Returns the next client; NULL at the end. Begin with *at = 0. */
-const struct refused_client *refused_next(const struct refused *r, size_t *at, uint64_t now);
+const struct refused_client *refused_next(const struct refused *r, size_t *at,
+                                          struct wall_time now);
 
 #endif

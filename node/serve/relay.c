@@ -25,10 +25,12 @@
 /* clang-format on */
 
 constexpr int OUTPUT_MAX = 256 << 10; /* bytes that may wait for the client */
-constexpr int HOLD_S = 2; /* seconds after the wait for which a read may still hold back dumps */
-/* seconds for which a session counts as starting: see relay_lose_server */
-constexpr int START_S = 10;
-constexpr int ALONE_S = 5; /* seconds after which a ping ends a session that has no server */
+/* the time after the wait for which a read may still hold back dumps */
+constexpr struct duration HOLD_TIME = SECONDS(2);
+/* the time for which a session counts as starting: see relay_lose_server */
+constexpr struct duration START_TIME = SECONDS(10);
+/* the time after which a ping ends a session that has no server */
+constexpr struct duration ALONE_TIME = SECONDS(5);
 constexpr int ER_UNSUPPORTED_PS = 1295;
 /* The node's prepared statements get the ids above this one. Those of a server stay below. */
 constexpr int FIRST_ID_OF_NODE = 0x7fffffff;
@@ -190,7 +192,7 @@ static void ask_for_confirmation(struct relay *r)
 static void end_wait(struct relay *r)
 {
     r->has_waited = true;
-    env_timer_start(&r->hold_timer, HOLD_S * ENV_S);
+    env_timer_start(&r->hold_timer, HOLD_TIME);
     forward_command(r);
 }
 
@@ -225,7 +227,8 @@ static void wait_for_server(struct relay *r, const struct gtid_set *held)
     gtid_set_print_position(held, &sql);
     buf_printf(&sql, "', %d) LIMIT 1", RELAY_LAG_S);
     r->phase = RELAY_ASKING;
-    client_query(r->client, buf_cstr(&sql), (RELAY_LAG_S + RELAY_ANSWER_S) * ENV_S, wait_answered);
+    client_query(r->client, buf_cstr(&sql), time_add(SECONDS(RELAY_LAG_S), RELAY_ANSWER_TIME),
+                 wait_answered);
 }
 
 /* ---- the position of a snapshot ---- */
@@ -251,7 +254,7 @@ static void ask_for_position(struct relay *r)
                                                   ? dialect.select_gtid_position
                                                   : dialect.select_applied_position);
     r->phase = RELAY_ASKING;
-    client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, position_answered);
+    client_query(r->client, sql, RELAY_ANSWER_TIME, position_answered);
 }
 
 /* Finds the first transaction in this node's files that is not in `have`, or else their end. */
@@ -340,7 +343,7 @@ void relay_continue(struct relay *r)
 void relay_lose_server(struct relay *r, const char *reason)
 {
     struct session *s = r->session;
-    bool is_starting = !r->has_waited && env_now(s->env) - r->began_at < START_S * ENV_S;
+    bool is_starting = !r->has_waited && time_lt(env_since(s->env, r->began_at), START_TIME);
     bool node_can_answer = r->phase == RELAY_IDLE || (r->phase == RELAY_FORWARDING &&
                                                       r->route == ROUTE_SESSION && !r->has_output);
     if (!is_starting || !node_can_answer || session_is_over(s)) {
@@ -419,7 +422,7 @@ static bool refuse_command(struct relay *r, const struct packet *p)
     if (packet_kind(p) == COM_CHANGE_USER) {
         relay_fail(r, "a connection cannot change its user");
     } else if (packet_kind(p) == COM_PING && r->phase == RELAY_ALONE &&
-               env_now(r->session->env) - r->alone_since > ALONE_S * ENV_S) {
+               time_gt(env_since(r->session->env, r->alone_since), ALONE_TIME)) {
         relay_fail(r, "%s", r->reason); /* so that a pool replaces the connection before a read */
     } else if (p->len > SQL_TEXT_MAX && r->route != ROUTE_NODE) {
         relay_fail(r, "a command has %zu bytes, and the limit is %d", p->len, SQL_TEXT_MAX);

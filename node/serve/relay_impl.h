@@ -8,8 +8,8 @@
 #include "node/source/client.h"
 #include "protocol/wire/response.h"
 
-/* seconds for a server's answer to a query of the relay itself */
-constexpr int RELAY_ANSWER_S = 10;
+/* the time for a server's answer to a query of the relay itself */
+constexpr struct duration RELAY_ANSWER_TIME = SECONDS(10);
 
 enum relay_phase {
     RELAY_UNUSED,   /* no statement has needed a server yet */
@@ -39,7 +39,7 @@ struct relay {
     unsigned attempts;                   /* servers that were tried */
     bool is_awaited;                     /* relay_free has returned false */
     char reason[ASSIGNMENT_REASON_SIZE]; /* why it is RELAY_ALONE */
-    uint64_t began_at, alone_since;
+    struct instant began_at, alone_since;
 
     struct buf command; /* the client's command that is being run */
     enum relay_route route;

@@ -94,7 +94,7 @@ static void killer_logged_in(void *owner)
 {
     struct relay *r = owner;
     LOCAL_STR(sql) = mem_printf("KILL %lu", (unsigned long)r->thread_id);
-    client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, kill_answered);
+    client_query(r->client, sql, RELAY_ANSWER_TIME, kill_answered);
 }
 
 static void killer_failed(void *owner, uint16_t, const char *why)
@@ -188,7 +188,7 @@ static void link_charset_answered(void *owner, int status, const struct result *
         link_is_ready(r, 0, result);
         return;
     }
-    client_query(r->client, buf_cstr(&sql), RELAY_ANSWER_S * ENV_S, link_is_ready);
+    client_query(r->client, buf_cstr(&sql), RELAY_ANSWER_TIME, link_is_ready);
 }
 
 static void link_grants_answered(void *owner, int status, const struct result *result)
@@ -210,7 +210,7 @@ static void link_grants_answered(void *owner, int status, const struct result *r
         LOCAL_STR(sql) = mem_printf(
             "SET character_set_client = %s, character_set_results = %s, collation_connection = %u",
             name, name, r->charset);
-        client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, link_charset_answered);
+        client_query(r->client, sql, RELAY_ANSWER_TIME, link_charset_answered);
     }
 }
 
@@ -229,7 +229,7 @@ static void link_identity_answered(void *owner, int status, const struct result 
     } else if ((client_server(r->client)->caps ^ r->session->caps) & CAP_DEPRECATE_EOF) {
         try_other_server(r, FAULT_SERVER, "it does not support the client's protocol options");
     } else {
-        client_query(r->client, "SHOW GRANTS", RELAY_ANSWER_S * ENV_S, link_grants_answered);
+        client_query(r->client, "SHOW GRANTS", RELAY_ANSWER_TIME, link_grants_answered);
     }
 }
 
@@ -245,7 +245,7 @@ static void link_logged_in(void *owner)
     r->thread_id = client_server(r->client)->thread_id;
     LOCAL_STR(sql) = mem_printf("SELECT @@server_id, @@GLOBAL.%s LIMIT 1",
                                 client_dialect(r->client).offline_test);
-    client_query(r->client, sql, RELAY_ANSWER_S * ENV_S, link_identity_answered);
+    client_query(r->client, sql, RELAY_ANSWER_TIME, link_identity_answered);
 }
 
 static void link_failed(void *owner, uint16_t code, const char *why)

@@ -37,17 +37,17 @@ constexpr int SESSIONS_REFUSED = 256;
 constexpr int DESCRIPTORS_RESERVED = 128; /* file descriptors for files, iterators and the source */
 /* free memory is returned to the system only after a peak of at least this many sessions */
 constexpr int CROWD = 64;
-/* milliseconds; a client that has not logged in after this time may be dropped to make room for
- * a new one */
-constexpr int SILENT_MS = 300;
-constexpr int SLOT_BUCKETS = 1024;     /* buckets of the hash table of sessions */
-constexpr int DEPARTED_SHOWN_S = 3600; /* seconds for which a replica that has left is listed */
+/* a client that has not logged in after this time may be dropped to make room for a new one */
+constexpr struct duration SILENT_TIME = MILLISECONDS(300);
+constexpr int SLOT_BUCKETS = 1024; /* buckets of the hash table of sessions */
+/* the time for which a replica that has left is listed */
+constexpr struct duration DEPARTED_SHOWN_TIME = SECONDS(3600);
 /* If the list of replicas that have left is full, an account with this many entries loses its
  * own oldest entry. Otherwise the oldest entry of all accounts is dropped. */
 constexpr int DEPARTED_EACH = 32;
-/* Seconds after which sent bytes have certainly arrived. If the peer had not confirmed them,
- * the connection would have ended before (UNCONFIRMED_MS in node/uv/env_uv_stream.c). */
-constexpr int SETTLED_S = 70;
+/* The time after which sent bytes have certainly arrived. If the peer had not confirmed them, the
+ * connection would have ended before (UNCONFIRMED_TIME in node/uv/env_uv_stream.c). */
+constexpr struct duration SETTLED_TIME = SECONDS(70);
 /* the defaults of queue_each and queue_all in struct serve_limits */
 #define QUEUE_EACH ((size_t)256 << 10)
 #define QUEUE_ALL ((size_t)32 << 20)
@@ -55,12 +55,12 @@ constexpr int SETTLED_S = 70;
 /* A session in the hash table, found by its id. */
 struct session_slot {
     uint32_t id;
-    char *user, *peer;   /* NULL before the login */
-    uint64_t since_wall; /* time of the login */
+    char *user, *peer;           /* NULL before the login */
+    struct wall_time since_wall; /* time of the login */
     struct session_slot *next;
     TAILQ_ENTRY(session_slot) stranger;
-    bool is_stranger; /* a client that has not logged in yet */
-    uint64_t since;   /* when it was accepted, by the loop's clock */
+    bool is_stranger;     /* a client that has not logged in yet */
+    struct instant since; /* when it was accepted, by the loop's clock */
 };
 
 struct connected_replica {
@@ -78,7 +78,7 @@ struct parked_connection {
 /* A replica that has left. */
 struct departed_replica {
     struct serve_replica replica;
-    uint64_t at;
+    struct instant at;
 };
 
 struct serve {
@@ -99,9 +99,9 @@ struct serve {
      * number of sessions since memory was returned to the system. */
     size_t sessions, sessions_max, sessions_peak;
     TAILQ_HEAD(, session_slot) strangers; /* not logged in yet; the oldest is first */
-    size_t refused;             /* connections refused since the last log line about them */
-    uint64_t refused_logged_at; /* time of that log line */
-    bool held;                  /* see serve_hold */
+    size_t refused;                   /* connections refused since the last log line about them */
+    struct instant refused_logged_at; /* time of that log line */
+    bool held;                        /* see serve_hold */
     struct parked_connection *parked, **last_parked;
     size_t n_parked;
     bool turns_away;  /* while connections are held, they are closed instead of parked */
@@ -165,7 +165,7 @@ static void slot_is_no_stranger(struct serve *serve, struct session_slot *slot)
 static bool drop_silent_client(struct serve *serve)
 {
     struct session_slot *oldest = TAILQ_FIRST(&serve->strangers);
-    if (!oldest || env_now(serve->loop) - oldest->since < SILENT_MS * ENV_MS) {
+    if (!oldest || time_lt(env_since(serve->loop, oldest->since), SILENT_TIME)) {
         return false;
     }
     slot_is_no_stranger(serve, oldest);
@@ -214,9 +214,10 @@ static void remove_slot(struct serve *serve, uint32_t id)
 /* Logs refused connections, at most once a second, so that they do not fill the log. */
 static void log_refused(struct serve *serve, const char *peer)
 {
-    uint64_t now = env_now(serve->loop);
+    struct instant now = env_now(serve->loop);
     serve->refused++;
-    if (!serve->refused_logged_at || now - serve->refused_logged_at > ENV_S) {
+    if (!time_is_set(serve->refused_logged_at) ||
+        time_gt(time_diff(now, serve->refused_logged_at), SECONDS(1))) {
         env_log(serve->loop, ENV_WARN,
                 "connections refused peer=%s why=\"too many connections\" sessions=%zu refused=%zu",
                 peer, serve->sessions, serve->refused);
@@ -604,37 +605,37 @@ void serve_forget_refused(struct serve *serve, const char *user, const char *hos
 
 void serve_each_known(struct serve *serve,
                       void (*each)(void *arg, const struct serve_replica *replica,
-                                   uint64_t departed),
+                                   struct duration departed),
                       void *arg)
 {
-    uint64_t now = env_now(serve->loop);
+    struct instant now = env_now(serve->loop);
     for (struct connected_replica *e = serve->replicas; e; e = e->next) {
         if (!e->ending) {
-            each(arg, &e->replica, 0);
+            each(arg, &e->replica, DURATION_ZERO);
         }
     }
     for (size_t i = 0; i < serve->n_departed; i++) {
-        uint64_t ago = now - serve->departed[i].at;
-        if (ago < DEPARTED_SHOWN_S * ENV_S) {
-            each(arg, &serve->departed[i].replica, ago + 1);
+        struct duration ago = time_diff(now, serve->departed[i].at);
+        if (time_lt(ago, DEPARTED_SHOWN_TIME)) {
+            each(arg, &serve->departed[i].replica, time_add(ago, NANOSECONDS(1)));
         }
     }
 }
 
-static bool is_settled(const struct serve_replica *replica, uint64_t now)
+static bool is_settled(const struct serve_replica *replica, struct instant now)
 {
-    return replica->caught_up && now - replica->moved > SETTLED_S * ENV_S;
+    return replica->caught_up && time_gt(time_diff(now, replica->moved), SETTLED_TIME);
 }
 
-void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void *arg)
+void serve_each_need(struct serve *serve, struct duration grace, serve_need *each, void *arg)
 {
-    uint64_t now = env_now(serve->loop);
+    struct instant now = env_now(serve->loop);
     for (struct connected_replica *e = serve->replicas; e; e = e->next) {
         /* a dump that was told to end still reads its file */
         each(arg, &e->replica, is_settled(&e->replica, now), false);
     }
     for (size_t i = 0; i < serve->n_departed; i++) {
-        if (now - serve->departed[i].at < grace) {
+        if (time_lt(time_diff(now, serve->departed[i].at), grace)) {
             each(arg, &serve->departed[i].replica,
                  is_settled(&serve->departed[i].replica, serve->departed[i].at), true);
         }

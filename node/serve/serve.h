@@ -39,8 +39,8 @@ struct serve_replica {
     uint64_t first_era;
     char first_file[FILE_NAME_SIZE];
     bool caught_up; /* everything up to the watermark was sent */
-    uint64_t since_wall;
-    uint64_t moved; /* time of the last report from the worker, by the loop's clock */
+    struct wall_time since_wall;
+    struct instant moved; /* time of the last report from the worker, by the loop's clock */
 };
 
 /* May a replica that asked with GTIDs be served? node/replicas/errant.c decides. */
@@ -56,8 +56,8 @@ struct serve_counters {
     _Atomic uint64_t logins_failed;  /* a password was checked, and the client did not get in */
     _Atomic uint64_t logins_delayed; /* they had to wait: see protocol/policy/throttle.h */
     _Atomic uint64_t questions;      /* statements from clients */
-    /* when a dump was last seen that had been waiting for the archive for long, in ns; 0: never */
-    _Atomic uint64_t starved_at;
+    /* when a dump was last seen that had been waiting for the archive for long; 0: never */
+    _Atomic struct instant starved_at;
     _Atomic size_t queued; /* bytes that wait for replicas now, on all workers */
 };
 
@@ -70,7 +70,7 @@ struct serve_host {
     struct cluster *cluster;
     unsigned workers;   /* number of worker threads */
     uint32_t watch_uid; /* see struct config */
-    uint64_t started_wall;
+    struct wall_time started_wall;
     struct serve_counters *counters;
     struct control *control; /* passed to the functions below */
     /* run clients' statements: see node/admin/sql.h; for submit, node/admin/control.h */
@@ -140,10 +140,10 @@ bool serve_has_session(struct serve *serve, uint32_t connection_id);
  * connection. *dumps: a replica gets the binlog over it. */
 const char *serve_owner(struct serve *serve, uint32_t connection_id, bool *dumps);
 /* Calls each() for every connected replica (`departed` is 0), and for replicas that left within the
- * last hour (`departed`: nanoseconds since then). */
+ * last hour (`departed`: the time since then). */
 void serve_each_known(struct serve *serve,
                       void (*each)(void *arg, const struct serve_replica *replica,
-                                   uint64_t departed),
+                                   struct duration departed),
                       void *arg);
 /* Calls each() for every connected replica. */
 void serve_each_replica(struct serve *serve,
@@ -153,16 +153,16 @@ void serve_each_replica(struct serve *serve,
  * ago can still be lost with their connection.) `departed`: the replica has left. */
 typedef void serve_need(void *arg, const struct serve_replica *replica, bool settled,
                         bool departed);
-/* Calls each() for every connected replica, and for those that left at most `grace` nanoseconds ago
- * and did not come back to this node. */
-void serve_each_need(struct serve *serve, uint64_t grace, serve_need *each, void *arg);
+/* Calls each() for every connected replica, and for those that left at most `grace` ago and did not
+ * come back to this node. */
+void serve_each_need(struct serve *serve, struct duration grace, serve_need *each, void *arg);
 const struct refused *serve_refused(const struct serve *serve);
 void serve_forget_refused(struct serve *serve, const char *user, const char *host);
 /* A logged-in connection that is not a replica's. */
 struct serve_session {
     uint32_t connection_id;
     const char *user, *peer;
-    uint64_t since_wall;
+    struct wall_time since_wall;
 };
 /* Calls each() for all such connections, in no particular order. */
 void serve_each_session(struct serve *serve,

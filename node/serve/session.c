@@ -28,7 +28,7 @@
 #include <string.h>
 
 /* time limit of a login */
-#define LOGIN_LIMIT (10 * ENV_S)
+constexpr struct duration LOGIN_LIMIT = SECONDS(10);
 
 constexpr int LOGIN_PACKET_MAX = 16 << 10; /* bytes of a packet before the login is complete */
 /* bytes of a packet, uncompressed, for accounts that are not for replicas */
@@ -92,9 +92,10 @@ void session_finish(struct session *s)
 static void log_failed_login(const struct session *s, const char *why)
 {
     struct worker *w = s->worker;
-    uint64_t now = env_now(s->env);
+    struct instant now = env_now(s->env);
     w->logins_unlogged++;
-    if (!w->login_logged_at || now - w->login_logged_at > ENV_S) {
+    if (!time_is_set(w->login_logged_at) ||
+        time_gt(time_diff(now, w->login_logged_at), SECONDS(1))) {
         env_log(s->env, ENV_WARN, "login failed id=%lu who=%s why=\"%s\" since_last_line=%zu",
                 (unsigned long)s->sql.connection_id, session_name(s).text, why, w->logins_unlogged);
         w->login_logged_at = now;
@@ -127,14 +128,14 @@ static void process_packets(struct session *s);
 static void login_timer_fired(struct env_timer *timer)
 {
     struct session *s = CONTAINER_OF(timer, struct session, timer);
-    uint64_t spent = env_now(s->env) - s->login.since;
-    if (!s->held || spent >= LOGIN_LIMIT) {
+    struct duration spent = env_since(s->env, s->login.since);
+    if (!s->held || time_ge(spent, LOGIN_LIMIT)) {
         count_failed_login(s, s->held ? "too many logins have failed" : "timed out");
         session_end(s);
         return;
     }
     s->held = HELD_NOT;
-    env_timer_start(timer, LOGIN_LIMIT - spent);
+    env_timer_start(timer, time_sub(LOGIN_LIMIT, spent));
     continue_login(s);
     session_flush(s);
     update_paused(s);
@@ -256,13 +257,13 @@ constexpr int LINES_OF_ADMIN = 20;
  * are logged only at the debug level. */
 static void log_login(const struct session *s, const struct server_auth_result *r)
 {
-    constexpr int PERIOD_S = 600;
+    constexpr struct duration PERIOD = SECONDS(600);
     struct audit_author author = sql_session_author(&s->sql);
     struct author_text who = sql_author_text(&author);
     uint32_t sum = crc32c_of(0, who.text, strlen(who.text));
     struct logged_login *last = &s->worker->logged_logins[sum % WORKER_BUCKETS];
-    uint64_t now = env_now(s->env);
-    if (last->sum != sum || now - last->since >= PERIOD_S * ENV_S) {
+    struct instant now = env_now(s->env);
+    if (last->sum != sum || time_ge(time_diff(now, last->since), PERIOD)) {
         *last = (struct logged_login){
             .sum = sum, .unlogged = last->sum == sum ? last->unlogged : 0, .since = now};
     }
@@ -350,15 +351,17 @@ static struct guesser guesser_of_client(const struct session *s)
 /* Charges the checks that the last packet has caused. Returns for how long the answer has to be
  * held back; 0: not at all. The answer to a right password waits like any other, or its speed would
  * be the verdict. */
-static uint64_t throttle_login(struct session *s)
+static struct duration throttle_login(struct session *s)
 {
     struct serve_anchor *all = s->worker->anchor;
     struct session_login *l = &s->login;
-    uint64_t now = env_now(s->env), wait = 0;
+    struct instant now = env_now(s->env);
+    struct duration wait = {};
     pthread_mutex_lock(&all->throttle_lock);
     if (!l->checks && !throttle_admits(all->throttle, &l->guesser, now)) {
         /* Soon at first: the logins of a connection pool return their charges in a moment. */
-        wait = (20 + s->sql.connection_id % 20) * ENV_MS + (now - l->since) / 4;
+        wait = time_add(MILLISECONDS(20 + s->sql.connection_id % 20),
+                        duration_div(time_diff(now, l->since), 4));
         s->held = HELD_VERDICT;
     }
     for (; !s->held && l->checks < server_auth_result(s->auth)->checks; l->checks++) {
@@ -369,7 +372,7 @@ static uint64_t throttle_login(struct session *s)
     } else if (!s->held && !l->has_turn && server_auth_wants_password(s->auth)) {
         l->has_turn = true;
         wait = throttle_turn(all->throttle, &l->guesser, now);
-        s->held = wait ? HELD_TURN : HELD_NOT;
+        s->held = time_is_set(wait) ? HELD_TURN : HELD_NOT;
     }
     pthread_mutex_unlock(&all->throttle_lock);
     return wait;
@@ -379,11 +382,11 @@ static uint64_t throttle_login(struct session *s)
 static void continue_login(struct session *s)
 {
     struct session_login *l = &s->login;
-    uint64_t wait = l->is_open ? throttle_login(s) : 0;
-    if (wait == UINT64_MAX) {
+    struct duration wait = l->is_open ? throttle_login(s) : DURATION_ZERO;
+    if (time_eq(wait, DURATION_MAX)) {
         count_failed_login(s, "too many logins are waiting for a password check");
         session_end(s);
-    } else if (wait) {
+    } else if (time_is_set(wait)) {
         atomic_fetch_add(&s->worker->host->counters->logins_delayed,
                          s->held == HELD_VERDICT && !l->has_waited);
         l->has_waited = true;
@@ -502,8 +505,8 @@ static int run_init_db_command(struct session *s, const struct packet *p, struct
 static void put_statistics(struct session *s)
 {
     char text[200];
-    uint64_t now = env_wall(s->env), started = s->worker->host->started_wall;
-    unsigned long long seconds = now > started ? (now - started) / 1000000 : 0,
+    struct wall_time now = env_wall(s->env), started = s->worker->host->started_wall;
+    unsigned long long seconds = duration_s(time_diff_or_zero(now, started)),
                        questions = s->worker->host->counters->questions;
     snprintf(
         text, sizeof text,

@@ -59,7 +59,7 @@ struct session {
         HELD_TURN     /* the request to send the full password waits for its turn */
     } held;
     struct session_login {
-        uint64_t since;
+        struct instant since;
         unsigned checks; /* those of server_auth_result that have been dealt with */
         int verdict;     /* of the last packet: the result of server_auth_packet */
         bool has_waited, has_turn;

@@ -23,7 +23,7 @@
 
 #include <string.h>
 
-#define FINISH_LIMIT (1 * ENV_S)
+constexpr struct duration FINISH_LIMIT = SECONDS(1);
 
 /* ---- sessions ---- */
 

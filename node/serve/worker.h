@@ -49,18 +49,19 @@ struct worker {
     struct view *view;
     /* Time of the last log line about a failed login. Failures in the second after it are only
      * counted. */
-    uint64_t login_logged_at;
+    struct instant login_logged_at;
     size_t logins_unlogged;
     /* The clients whose logins were logged last, by a checksum of their names: see log_login. */
     struct logged_login {
         uint32_t sum, lines, unlogged;
-        uint64_t since;
+        struct instant since;
     } logged_logins[WORKER_BUCKETS];
     struct store_sub sub;
     struct session *sessions[WORKER_BUCKETS];
     size_t n_sessions;
     LIST_HEAD(, dump) dumps;
-    uint64_t rests_until; /* when the last of the dumps that give way to commits may continue */
+    /* when the last of the dumps that give way to commits may continue */
+    struct instant rests_until;
     /* Started when a dump has moved. When it fires, it tells the loop the positions of the dumps,
      * and frees buffers that they do not need now. */
     struct env_timer reporting;

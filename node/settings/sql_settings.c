@@ -17,7 +17,8 @@
 
 #define PREFIX "holdfast_"
 
-constexpr int PAUSE_MAX_S = 7 * 86400 + 60; /* a minute is for the difference of the clocks */
+/* a minute is for the difference of the clocks */
+constexpr struct duration PAUSE_MAX_TIME = SECONDS(7 * 86400 + 60);
 
 /* Looks at the next tokens: [GLOBAL|PERSIST|SESSION|LOCAL] name, or @@[scope.]name. Returns the
  * token with the name, or NULL if it lacks the prefix of settings. *global: was GLOBAL or PERSIST
@@ -66,8 +67,8 @@ static const char *setting_conflict(struct control *control, const struct entry_
         return "managed mode allows no semi-sync timeout; first run holdfast source unmanage";
     }
     uint64_t until = setting_is(s, "paused_until", nullptr) ? strtoull(s->value, nullptr, 10) : 0;
-    uint64_t now = env_wall(control->loop) / 1000000;
-    if (until && (until <= now || until > now + PAUSE_MAX_S)) {
+    uint64_t now = wall_time_s(env_wall(control->loop));
+    if (until && (until <= now || until > now + duration_s(PAUSE_MAX_TIME))) {
         return "a pause must end within seven days, by the leader's clock";
     }
     if (until && (!is_managed || strcmp(setting_text(state, SETTING_ID_failover), "auto") != 0)) {

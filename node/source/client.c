@@ -20,8 +20,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* LOGIN_S: seconds for connect and login. ANSWER_MAX: bytes of one answer. */
-constexpr int LOGIN_S = 10;
+/* LOGIN_TIME: the limit for connect and login. ANSWER_MAX: bytes of one answer. */
+constexpr struct duration LOGIN_TIME = SECONDS(10);
 constexpr int ANSWER_MAX = 8 << 20;
 
 enum client_phase {
@@ -50,7 +50,7 @@ struct client {
     struct result result;
     client_answer *answer;
     struct env_timer timer; /* the time limit; after a failure it calls failed() */
-    uint64_t extra_login_ns;
+    struct duration extra_login;
     uint32_t wanted_caps; /* 0: the default */
     uint16_t code;
     char why[ERRMSG_MAX];
@@ -59,7 +59,7 @@ struct client {
     bool tried; /* see client_has_tried */
     bool connected;
     int stream_error;
-    uint64_t heard_at;
+    struct instant heard_at;
 };
 
 static int make_tls(const struct source_settings *set, enum tls_mode mode,
@@ -156,7 +156,7 @@ __attribute__((format(printf, 3, 4))) static void client_fail(struct client *c, 
         env_stream_close(c->link.stream);
         c->link.stream = nullptr;
     }
-    env_timer_start(&c->timer, 0);
+    env_timer_start(&c->timer, DURATION_ZERO);
 }
 
 static void client_send_output(struct client *c)
@@ -198,12 +198,13 @@ static void client_timer_fired(struct env_timer *timer)
         c->inside++;
         c->handler->failed(c->owner, c->code, c->why);
         client_leave_callback(c);
-    } else if (c->phase == CLIENT_LOGIN && c->extra_login_ns && client_heard_at(c)) {
-        env_timer_start(&c->timer, c->extra_login_ns);
-        c->extra_login_ns = 0;
+    } else if (c->phase == CLIENT_LOGIN && time_is_set(c->extra_login) &&
+               time_is_set(client_heard_at(c))) {
+        env_timer_start(&c->timer, c->extra_login);
+        c->extra_login = DURATION_ZERO;
     } else if (c->phase == CLIENT_LOGIN) {
         client_fail(c, 2003, "no answer from %s:%u within %u s", c->addr.host,
-                    (unsigned)c->addr.port, LOGIN_S);
+                    (unsigned)c->addr.port, (int)duration_s(LOGIN_TIME));
     } else {
         client_fail(c, 0, "a statement timed out");
     }
@@ -398,7 +399,7 @@ struct client *client_open_with(struct env *loop, const struct source_settings *
     c->link.wire = wire_new(ANSWER_MAX);
     result_init(&c->result, ANSWER_MAX);
     env_timer_open(loop, &c->timer, client_timer_fired);
-    env_timer_start(&c->timer, LOGIN_S * ENV_S);
+    env_timer_start(&c->timer, LOGIN_TIME);
     const char *const paths[PEM_FILES] = {[PEM_CA] = c->settings.ssl_ca,
                                           [PEM_CERT] = c->settings.ssl_cert,
                                           [PEM_KEY] = c->settings.ssl_key};
@@ -442,7 +443,7 @@ bool client_login_broke_off(const struct client *c)
     return c->connected;
 }
 
-uint64_t client_heard_at(const struct client *c)
+struct instant client_heard_at(const struct client *c)
 {
     return c->heard_at;
 }
@@ -462,9 +463,9 @@ int client_stream_error(const struct client *c)
     return c->stream_error;
 }
 
-void client_extend_login(struct client *c, uint64_t ns)
+void client_extend_login(struct client *c, struct duration duration)
 {
-    c->extra_login_ns = ns;
+    c->extra_login = duration;
 }
 
 bool client_idle(const struct client *c)
@@ -474,7 +475,7 @@ bool client_idle(const struct client *c)
 
 /* Sends the command that was built (rv: the result of building it) and waits for its answer. */
 static void client_send_command(struct client *c, int rv, enum client_phase phase,
-                                uint64_t limit_ns, client_answer *answer)
+                                struct duration limit, client_answer *answer)
 {
     CHECK(c->phase == CLIENT_IDLE);
     result_reset(&c->result);
@@ -485,31 +486,31 @@ static void client_send_command(struct client *c, int rv, enum client_phase phas
                     phase == CLIENT_DUMPING ? "the dump request" : "a command");
         return;
     }
-    env_timer_start(&c->timer, limit_ns);
+    env_timer_start(&c->timer, limit);
     if (!c->inside) { /* inside a callback, the output is sent at the end of it */
         client_send_output(c);
     }
 }
 
-void client_query(struct client *c, const char *sql, uint64_t limit_ns, client_answer *answer)
+void client_query(struct client *c, const char *sql, struct duration limit, client_answer *answer)
 {
     int rv = command_put_query(c->link.wire, client_auth_result(c->link.auth)->caps, sql,
                                strlen(sql));
-    client_send_command(c, rv, CLIENT_ASKED, limit_ns, answer);
+    client_send_command(c, rv, CLIENT_ASKED, limit, answer);
 }
 
-void client_register(struct client *c, const struct register_slave *r, uint64_t limit_ns,
+void client_register(struct client *c, const struct register_slave *r, struct duration limit,
                      client_answer *answer)
 {
     int rv = command_put_register_slave(c->link.wire, r);
-    client_send_command(c, rv, CLIENT_ASKED, limit_ns, answer);
+    client_send_command(c, rv, CLIENT_ASKED, limit, answer);
 }
 
-void client_dump(struct client *c, const struct binlog_dump *dump, uint64_t limit_ns,
+void client_dump(struct client *c, const struct binlog_dump *dump, struct duration limit,
                  client_answer *answer)
 {
     int rv = command_put_binlog_dump(c->link.wire, dump);
-    client_send_command(c, rv, CLIENT_DUMPING, limit_ns, answer);
+    client_send_command(c, rv, CLIENT_DUMPING, limit, answer);
 }
 
 void client_forward(struct client *c, const struct packet *command)

@@ -55,11 +55,10 @@ void client_free(struct client **client);
 void client_end(struct client **client);
 
 /* Once the server has greeted, the login may take so much longer than usual. */
-void client_extend_login(struct client *client, uint64_t ns);
+void client_extend_login(struct client *client, struct duration duration);
 
-/* Returns when the last bytes of any kind came from the server, by the loop's clock in ns. 0:
- * nothing has come yet. */
-uint64_t client_heard_at(const struct client *client);
+/* Returns when the last bytes of any kind came from the server. 0: nothing has come yet. */
+struct instant client_heard_at(const struct client *client);
 /* False if the client failed before it could try to connect: for example, the server's host name
  * does not resolve. */
 bool client_has_tried(const struct client *client);
@@ -76,13 +75,14 @@ int client_stream_error(const struct client *client);
 
 bool client_idle(const struct client *client); /* logged in, and no statement is under way */
 /* The next five calls need an idle client. */
-void client_query(struct client *client, const char *sql, uint64_t limit_ns, client_answer *answer);
+void client_query(struct client *client, const char *sql, struct duration limit,
+                  client_answer *answer);
 /* Registers as a replica. The source shows it in SHOW REPLICAS until this connection ends. */
-void client_register(struct client *client, const struct register_slave *r, uint64_t limit_ns,
+void client_register(struct client *client, const struct register_slave *r, struct duration limit,
                      client_answer *answer);
 /* Requests a dump. `answer` is called at its first packet, with status 0 or E_PEER and no result.
  * After that the connection is of no other use: call client_free. */
-void client_dump(struct client *client, const struct binlog_dump *dump, uint64_t limit_ns,
+void client_dump(struct client *client, const struct binlog_dump *dump, struct duration limit,
                  client_answer *answer);
 /* Sends another client's command as it is. The response has no time limit. */
 void client_forward(struct client *client, const struct packet *command);

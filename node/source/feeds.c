@@ -31,7 +31,7 @@ struct feed {
     struct feed_request guard; /* its socket has become the stream */
     struct env_stream *stream;
     struct guard_report report;
-    uint64_t heard_at;
+    struct instant heard_at;
     uint64_t reports_due; /* a guard answers each order, and once more when it has armed */
     bool wants_positions;
 };
@@ -52,7 +52,7 @@ struct feeds {
 static void feeds_notify_later(struct feeds *feeds)
 {
     if (!feeds->is_closed) {
-        env_timer_start(&feeds->notifying, 0);
+        env_timer_start(&feeds->notifying, DURATION_ZERO);
     }
 }
 
@@ -174,13 +174,13 @@ static void feeds_repeat(struct env_timer *timer)
     struct feeds *feeds = CONTAINER_OF(timer, struct feeds, repeating);
     for (struct feed *f = LIST_FIRST(&feeds->all), *next; f; f = next) {
         next = LIST_NEXT(f, link);
-        if (env_now(feeds->loop) - f->heard_at >= FEED_SILENCE_MS * ENV_MS) {
+        if (time_ge(env_since(feeds->loop, f->heard_at), FEED_SILENCE)) {
             feed_end(f, "it is silent");
         }
     }
     feeds_send_orders(feeds);
     if (!LIST_EMPTY(&feeds->all)) {
-        env_timer_start(timer, FEED_ORDER_MS * ENV_MS);
+        env_timer_start(timer, FEED_ORDER_TIME);
     }
 }
 
@@ -212,7 +212,9 @@ static void feed_take_report(struct feed *f, struct guard_report now)
         feeds_notify_later(f->feeds);
     }
     if (volume_is_faulty(old->health) && volume_is_faulty(now.health)) {
-        now.faulty_ms = old->faulty_ms + (env_now(f->feeds->loop) - f->heard_at) / ENV_MS;
+        now.faulty_ms =
+            duration_ms(time_add(MILLISECONDS(old->faulty_ms),
+                                 duration_whole_ms(env_since(f->feeds->loop, f->heard_at))));
     }
     f->report = now;
     f->report.is_known = true;
@@ -309,7 +311,7 @@ void feeds_adopt(struct feeds *feeds, const struct feed_request *request)
         wire_set_max_packet(f->guard.wire, FEED_PACKET_MAX);
         wire_seq_check(f->guard.wire, false);
         if (LIST_EMPTY(&feeds->all)) {
-            env_timer_start(&feeds->repeating, FEED_ORDER_MS * ENV_MS);
+            env_timer_start(&feeds->repeating, FEED_ORDER_TIME);
         }
         LIST_INSERT_HEAD(&feeds->all, f, link);
         feed_send_order(f);

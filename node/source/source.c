@@ -103,9 +103,9 @@ static void source_readable(void *owner, const uint8_t *data, size_t n)
     s->read_at = env_now(s->loop);
     s->status.read += n;
     /* The source's last transaction is read again, to compare it with ours. A large one may take
-     * longer than SOURCE_ANSWER_S. */
+     * longer than SOURCE_ANSWER_TIME. */
     if (s->status.phase == SOURCE_PROVING) {
-        env_timer_start(&s->timer, SOURCE_ANSWER_S * ENV_S);
+        env_timer_start(&s->timer, SOURCE_ANSWER_TIME);
     }
     source_take_packets(s);
     if (s->connection != connection) {
@@ -117,7 +117,7 @@ static void source_readable(void *owner, const uint8_t *data, size_t n)
         return;
     }
     if (s->status.phase == SOURCE_STREAMING) {
-        env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
+        env_timer_start(&s->timer, SOURCE_SILENCE);
         source_stream_flush(s);
     }
 }
@@ -136,7 +136,7 @@ static void source_take_connection(struct source *s, struct client *client)
 {
     /* A connection that was kept ready is no sign of life: the source may have died since its last
      * answer there. Counting it as one would delay a failover. */
-    if (client_heard_at(client) > s->read_at) {
+    if (time_gt(client_heard_at(client), s->read_at)) {
         s->read_at = client_heard_at(client);
     }
     s->link = client_unwrap(client, &stream_handler, s);
@@ -212,7 +212,7 @@ static void source_noop_applied(void *arg, int status)
         source_failed(s, 0, "this node could not confirm that it leads: %s", err_text(status));
     } else {
         /* connect from the timer: this callback runs inside the state machine */
-        env_timer_start(&s->timer, 0);
+        env_timer_start(&s->timer, DURATION_ZERO);
     }
 }
 
@@ -247,20 +247,21 @@ static void source_timer_fired(struct env_timer *timer)
         }
         /* fall through */
     case SOURCE_PROVING:
-        source_failed(s, 2003, "no answer from %s within %u s", s->status.address, SOURCE_ANSWER_S);
+        source_failed(s, 2003, "no answer from %s within %u s", s->status.address,
+                      (int)duration_s(SOURCE_ANSWER_TIME));
         break;
     case SOURCE_STREAMING:
         if (s->paused) { /* no data came because we have stopped reading */
-            env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
+            env_timer_start(&s->timer, SOURCE_SILENCE);
         } else if (!s->silent) {
             /* This process may have been suspended. Give it a second to read what arrived
              * meanwhile. */
             s->silent = true;
-            env_timer_start(&s->timer, ENV_S);
+            env_timer_start(&s->timer, SECONDS(1));
         } else {
             source_failed(s, 2013,
                           "the source was silent for %u s (it should send two heartbeats a second)",
-                          SOURCE_SILENCE_S);
+                          (int)duration_s(SOURCE_SILENCE));
         }
         break;
     }
@@ -349,7 +350,7 @@ void source_get_status(const struct source *s, struct source_status *status)
         status->received = file->size;
     }
     status->heard_at = s->read_at;
-    status->stalled = s->flights ? env_now(s->loop) - s->moved_at : 0;
+    status->stalled = s->flights ? env_since(s->loop, s->moved_at) : DURATION_ZERO;
     status->registered = s->status.phase == SOURCE_STREAMING && s->peer.semi_sync;
 }
 
@@ -412,7 +413,7 @@ struct source *source_new(struct env *loop, struct cluster *cluster)
 {
     struct source *s = MEM_NEW(
         struct source, .loop = loop, .cluster = cluster, .ready = source_ready_new(loop, cluster),
-        .feeds = feeds_new(loop, cluster), .backoff_ms = SOURCE_BACKOFF_FIRST_MS);
+        .feeds = feeds_new(loop, cluster), .backoff = SOURCE_BACKOFF_FIRST_TIME);
     buf_init(&s->batch.bytes, ENTRY_MAX);
     buf_init(&s->batch.txns, ENTRY_MAX);
     result_init(&s->result, SOURCE_RESULT_MAX);

@@ -40,10 +40,10 @@ struct source_status {
     /* why the last attempt failed; "" if none has failed since `holdfast source start`, or if the
      * link has worked since */
     char error[1024];
-    uint16_t error_code;       /* MySQL's error number, if the server sent one */
-    uint64_t error_wall;       /* time of `error`, microseconds since 1970 */
-    char file[FILE_NAME_SIZE]; /* the file being received, or else the newest one that we hold */
-    uint64_t received;         /* offset up to which `file` was received */
+    uint16_t error_code;         /* MySQL's error number, if the server sent one */
+    struct wall_time error_wall; /* time of `error` */
+    char file[FILE_NAME_SIZE];   /* the file being received, or else the newest one that we hold */
+    uint64_t received;           /* offset up to which `file` was received */
     /* the last ACK: file and position */
     char acked_file[FILE_NAME_SIZE];
     uint64_t acked;
@@ -62,17 +62,18 @@ struct source_status {
     /* Bytes of the source's binlog that we still lack: those that were missing when this connection
      * began, minus those received since. */
     uint64_t behind;
-    uint64_t since_wall; /* when this phase began, microseconds since 1970 */
-    /* For how long proposed log entries have been waiting without any being committed, ns. 0: no
-     * entry is waiting. */
-    uint64_t stalled;
-    bool waits_for_room;  /* see source_wait_for_room */
-    bool is_hung;         /* see source_note_hung */
-    uint64_t heard_at;    /* when the last bytes came from a source, ns */
-    uint64_t read;        /* bytes that have come on the present connection */
-    uint64_t data_end;    /* while streaming: `file` has only probes after this offset */
-    uint64_t data_at;     /* when the last transaction arrived that was no probe, ns */
-    uint64_t large_until; /* for so long the source may be committing a large transaction, ns */
+    struct wall_time since_wall; /* when this phase began */
+    /* For how long proposed log entries have been waiting without any being committed. 0: no entry
+     * is waiting. */
+    struct duration stalled;
+    bool waits_for_room;     /* see source_wait_for_room */
+    bool is_hung;            /* see source_note_hung */
+    struct instant heard_at; /* when the last bytes came from a source */
+    uint64_t read;           /* bytes that have come on the present connection */
+    uint64_t data_end;       /* while streaming: `file` has only probes after this offset */
+    struct instant data_at;  /* when the last transaction arrived that was no probe */
+    /* for so long the source may be committing a large transaction */
+    struct instant large_until;
 };
 
 struct source *source_new(struct env *loop, struct cluster *cluster);
@@ -151,8 +152,8 @@ enum probe_progress {
 };
 
 /* Call it before the probe's COMMIT is sent. The arguments are the name of its savepoint, and those
- * of decide_ack_delay_us. With `tests_barrier`, its position is delayed instead of its ACK. */
-void source_expect_probe(struct source *source, const char *name, uint64_t round_trip_us,
+ * of decide_ack_delay. With `tests_barrier`, its position is delayed instead of its ACK. */
+void source_expect_probe(struct source *source, const char *name, struct duration round_trip_time,
                          bool is_suspect, bool tests_barrier);
 enum probe_progress source_probe_progress(const struct source *source);
 void source_note_probe_returned(struct source *source); /* so all earlier commits have finished */

@@ -88,8 +88,8 @@ static bool may_be_far_behind(const struct source *s)
 {
     uint32_t newest = cluster_state(s->cluster)->last_timestamp;
     /* event timestamps are the source's, so compare them with the source's clock */
-    uint64_t now = s->peer.clock ? s->peer.clock : env_wall(s->loop) / 1000000;
-    bool old = s->was_far_behind || newest + (uint64_t)SOURCE_RECENT_S < now ||
+    uint64_t now = s->peer.clock ? s->peer.clock : wall_time_s(env_wall(s->loop));
+    bool old = s->was_far_behind || newest + (uint64_t)duration_s(SOURCE_RECENT_TIME) < now ||
                source_newest_file_is_torn(s) || source_is_another(s);
     return s->short_dump == SHORT_DUMP_NONE && !s->skip_logs && old;
 }
@@ -267,7 +267,7 @@ static void build_connect_state(struct source *s, struct buf *sql)
 
 static void build_heartbeat(struct source *s, struct buf *sql)
 {
-    uint64_t ns = SOURCE_HEARTBEAT_MS * ENV_MS;
+    uint64_t ns = duration_ns(SOURCE_HEARTBEAT_TIME);
     buf_printf(sql, "SET @master_heartbeat_period= %" PRIu64, ns);
     if (s->peer.origin.flavour == FLAVOUR_MYSQL) {
         buf_printf(sql, ", @source_heartbeat_period= %" PRIu64, ns);
@@ -697,7 +697,7 @@ static void ask_next_query(struct source *s)
     } else {
         source_queries[s->step].build(s, &sql);
     }
-    env_timer_start(&s->timer, (query_is_optional(s) ? 1 : SOURCE_ANSWER_S) * ENV_S);
+    env_timer_start(&s->timer, query_is_optional(s) ? SECONDS(1) : SOURCE_ANSWER_TIME);
     result_reset(&s->result);
     if (sql.err || command_put_query(s->link.wire, s->caps, buf_cstr(&sql), sql.len)) {
         source_failed(s, 0, "cannot build a query");

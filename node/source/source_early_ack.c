@@ -29,12 +29,12 @@
 #include <stdio.h>
 #include <string.h>
 
-/* DEAF_MS: for so long after the dump began, the source possibly does not read our ACKs.
- * EARLY_ACK_LIMIT_S: time limit of a statement. EARLY_ACK_INTERVAL_MS: shortest time between two
+/* DEAF_TIME: for so long after the dump began, the source possibly does not read our ACKs.
+ * EARLY_ACK_LIMIT: time limit of a statement. EARLY_ACK_INTERVAL: shortest time between two
  * short dumps. */
-constexpr int DEAF_MS = 1500;
-constexpr int EARLY_ACK_LIMIT_S = 2;
-constexpr int EARLY_ACK_INTERVAL_MS = 40;
+constexpr struct duration DEAF_TIME = MILLISECONDS(1500);
+constexpr struct duration EARLY_ACK_LIMIT = SECONDS(2);
+constexpr struct duration EARLY_ACK_INTERVAL = MILLISECONDS(40);
 
 static void early_ack_open_client(struct source *s);
 
@@ -46,7 +46,7 @@ static void early_ack_close_client(struct source *s)
 
 static bool source_is_deaf(const struct source *s)
 {
-    return env_now(s->loop) < s->early_ack.until && s->status.phase == SOURCE_STREAMING;
+    return time_lt(env_now(s->loop), s->early_ack.until) && s->status.phase == SOURCE_STREAMING;
 }
 
 static void early_ack_dump_ended(void *owner, int status, const struct result *)
@@ -65,9 +65,9 @@ static void early_ack_flush(struct source *s)
         /* the client may have ended already, and report that in the next turn of the loop */
         return;
     }
-    uint64_t next = n->brought + EARLY_ACK_INTERVAL_MS * ENV_MS, now = env_now(s->loop);
-    if (n->brought && now < next) {
-        env_timer_start(&n->timer, next - now);
+    struct instant next = time_add(n->brought, EARLY_ACK_INTERVAL), now = env_now(s->loop);
+    if (time_is_set(n->brought) && time_lt(now, next)) {
+        env_timer_start(&n->timer, time_diff(next, now));
         return;
     }
     n->brought = now;
@@ -79,7 +79,7 @@ static void early_ack_flush(struct source *s)
     env_log(s->loop, ENV_DEBUG,
             "source: acknowledged early by a separate dump file=%s position=%llu", dump.file,
             (unsigned long long)dump.pos);
-    client_dump(n->client, &dump, EARLY_ACK_LIMIT_S * ENV_S, early_ack_dump_ended);
+    client_dump(n->client, &dump, EARLY_ACK_LIMIT, early_ack_dump_ended);
 }
 
 static void early_ack_timer_fired(struct env_timer *timer)
@@ -110,7 +110,7 @@ static void early_ack_logged_in(void *owner)
         "SET @source_binlog_checksum= @@global.binlog_checksum, @master_binlog_checksum= @@global.binlog_checksum, @replica_uuid= '%s', "
         "@slave_uuid= '%s', @rpl_semi_sync_replica= 1, @rpl_semi_sync_slave= 1, wait_timeout = 60",
         text, text);
-    client_query(s->early_ack.client, sql, EARLY_ACK_LIMIT_S * ENV_S, early_ack_session_prepared);
+    client_query(s->early_ack.client, sql, EARLY_ACK_LIMIT, early_ack_session_prepared);
 }
 
 static void early_ack_client_failed(void *owner, uint16_t code, const char *why)
@@ -135,8 +135,9 @@ void source_early_ack_begin(struct source *s, uint32_t server_id)
     s->early_ack.begun = env_now(s->loop);
     struct dialect dialect = dialect_parse(s->peer.origin.flavour, s->peer.origin.version);
     if (dialect.accepts_early_ack && s->peer.semi_sync && s->peer.semi_sync_on) {
-        s->early_ack.until = env_now(s->loop) + DEAF_MS * ENV_MS;
-        s->early_ack.wanted = s->early_ack.brought = 0;
+        s->early_ack.until = env_after(s->loop, DEAF_TIME);
+        s->early_ack.wanted = 0;
+        s->early_ack.brought = INSTANT_NONE;
         s->early_ack.server_id = server_id;
         early_ack_open_client(s);
     }
@@ -165,8 +166,9 @@ void source_early_ack_open(struct source *s)
 bool source_is_new(const struct source *s)
 {
     /* The source may still count an ended connection as a semi-sync client: MariaDB for a second,
-     * MySQL for up to DEAF_MS. SETTLED_S seconds are added to be safe. */
-    constexpr int SETTLED_S = 2;
-    return s->early_ack.begun &&
-           env_now(s->loop) < s->early_ack.begun + DEAF_MS * ENV_MS + SETTLED_S * ENV_S;
+     * MySQL for up to DEAF_TIME. SETTLED_TIME is added to be safe. */
+    constexpr struct duration SETTLED_TIME = SECONDS(2);
+    return time_is_set(s->early_ack.begun) &&
+           time_lt(env_now(s->loop),
+                   time_add(time_add(s->early_ack.begun, DEAF_TIME), SETTLED_TIME));
 }

@@ -21,19 +21,19 @@
 
 #include "raft/cluster.h"
 
-constexpr int SOURCE_HEARTBEAT_MS = 500; /* heartbeat interval that we ask of the source */
-/* After this many seconds without data, the source gets one more second, because this process
- * may have been suspended. Then the connection is closed. This does not apply while reading is
- * paused. */
-constexpr int SOURCE_SILENCE_S = 5;
-/* Time limits in seconds, after the login: for the answer to a query, and for each pause in a
- * short dump (enum source_short_dump). */
-constexpr int SOURCE_ANSWER_S = 10;
-/* Interval in seconds at which a server that lacks transactions is tried again: `holdfast
- * compensate` may have brought them. */
-constexpr int SOURCE_LOOK_AGAIN_S = 5;
-/* If our newest event is younger than this (seconds), we are not far behind. */
-constexpr int SOURCE_RECENT_S = 60;
+/* heartbeat interval that we ask of the source */
+constexpr struct duration SOURCE_HEARTBEAT_TIME = MILLISECONDS(500);
+/* After this time without data, the source gets one more second, because this process may have been
+ * suspended. Then the connection is closed. This does not apply while reading is paused. */
+constexpr struct duration SOURCE_SILENCE = SECONDS(5);
+/* Time limits, after the login: for the answer to a query, and for each pause in a short dump (enum
+ * source_short_dump). */
+constexpr struct duration SOURCE_ANSWER_TIME = SECONDS(10);
+/* The interval at which a server that lacks transactions is tried again: `holdfast compensate` may
+ * have brought them. */
+constexpr struct duration SOURCE_LOOK_AGAIN_TIME = SECONDS(5);
+/* If our newest event is younger than this, we are not far behind. */
+constexpr struct duration SOURCE_RECENT_TIME = SECONDS(60);
 constexpr int SOURCE_RESULT_MAX = 64 << 20; /* maximum bytes of the answer to a query */
 constexpr int SOURCE_EVENT_MAX = (1 << 30) + (64 << 20); /* maximum bytes of one event */
 /* While so many entries are uncommitted, only full ones are proposed; other events wait for the
@@ -46,8 +46,8 @@ constexpr int SOURCE_IN_FLIGHT_MAX = 8 << 20;
 constexpr int SOURCE_NEARLY_CAUGHT_UP = 16 << 20;
 /* Delay before the next attempt to connect: the first one, and the longest. It doubles after
  * each round through all addresses. */
-constexpr int SOURCE_BACKOFF_FIRST_MS = 100;
-constexpr int SOURCE_BACKOFF_MAX_MS = 10000;
+constexpr struct duration SOURCE_BACKOFF_FIRST_TIME = MILLISECONDS(100);
+constexpr struct duration SOURCE_BACKOFF_MAX = MILLISECONDS(10000);
 
 /* The real dump is preceded by short dumps on separate connections. Each answers one question. */
 enum source_short_dump {
@@ -123,26 +123,26 @@ struct source_batch {
     struct buf txns;
     struct store_txn last;
     uint64_t transactions;
-    uint64_t offset;    /* offset of bytes[0] in the binlog file */
-    uint64_t boundary;  /* end of the last transaction at or below offset + bytes.len */
-    uint64_t ack;       /* end of the last event that asked for an ACK; 0: none did */
-    uint64_t probe;     /* the number of the probe that `ack` covers; 0: none */
-    uint64_t asked_at;  /* when the first event that asked for an ACK was read */
-    uint32_t timestamp; /* of the last event, by the source's clock */
-    bool complete;      /* a transaction, or an event between transactions, ended in this batch */
-    bool is_busy;       /* the previous batch had several transactions */
+    uint64_t offset;         /* offset of bytes[0] in the binlog file */
+    uint64_t boundary;       /* end of the last transaction at or below offset + bytes.len */
+    uint64_t ack;            /* end of the last event that asked for an ACK; 0: none did */
+    uint64_t probe;          /* the number of the probe that `ack` covers; 0: none */
+    struct instant asked_at; /* when the first event that asked for an ACK was read */
+    uint32_t timestamp;      /* of the last event, by the source's clock */
+    bool complete; /* a transaction, or an event between transactions, ended in this batch */
+    bool is_busy;  /* the previous batch had several transactions */
 };
 
 /* Early ACKs: right after a dump begins, MySQL may not read its ACKs yet, so they are also sent on
- * a second connection (source_early_ack.c). Times are the loop's, in nanoseconds. */
+ * a second connection (source_early_ack.c). */
 struct source_early_ack {
     struct client *client; /* NULL: early ACKs are not needed */
     bool ready;            /* logged in and prepared to ask for a short dump */
-    uint64_t begun;        /* when the real dump began; 0: it has not begun */
+    struct instant begun;  /* when the real dump began; 0: it has not begun */
     /* before this time the source possibly does not read the ACKs on the real dump's connection */
-    uint64_t until;
+    struct instant until;
     struct env_timer timer;
-    uint64_t brought; /* when the last early ACK was sent; 0: none was sent */
+    struct instant brought; /* when the last early ACK was sent; 0: none was sent */
     uint32_t server_id;
     char file[FILE_NAME_SIZE];
     uint64_t wanted; /* position to acknowledge; 0: nothing new */
@@ -153,7 +153,8 @@ struct source_probe {
     enum probe_progress progress;
     uint64_t number; /* counts the probes */
     char name[PROBE_NAME_SIZE];
-    uint64_t expected_at, round_trip_us, delay_us;
+    struct instant expected_at;
+    struct duration round_trip, delay;
     bool is_suspect, tests_barrier;
     bool is_arriving; /* the open transaction is the probe */
     struct env_timer timer;
@@ -180,7 +181,7 @@ struct source {
     struct env_timer timer; /* next attempt; time limits of queries, short dumps and silence */
     /* the silence limit has passed once; the socket is checked a last time */
     bool silent;
-    uint64_t backoff_ms;
+    struct duration backoff;
     /* number of the current connection; callbacks of earlier ones do nothing */
     uint64_t connection;
 
@@ -191,7 +192,7 @@ struct source {
     struct client_link link;
     struct result result;
     uint64_t bytes_at_boundary; /* status.bytes at the end of the last transaction */
-    uint64_t read_at;           /* when the last bytes arrived */
+    struct instant read_at;     /* when the last bytes arrived */
     struct latency latency[STAGES];
     /* unprotected: see source_maybe_unprotected. found_off: the source said itself that its
      * semi-sync was off. */
@@ -200,7 +201,7 @@ struct source {
     uint32_t caps;
     size_t step; /* the query under way, as a row in the table of source_ask.c */
     enum source_short_dump short_dump; /* changed only by source_set_short_dump */
-    /* The last dump began far behind. A busy source writes gigabytes in SOURCE_RECENT_S, so the
+    /* The last dump began far behind. A busy source writes gigabytes in SOURCE_RECENT_TIME, so the
      * next connection asks again how much is left. */
     bool was_far_behind;
     bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
@@ -236,7 +237,7 @@ struct source {
     unsigned flights;   /* entries proposed and not yet applied */
     /* time of the last progress: an entry was applied, or one was proposed while none was in
      * flight */
-    uint64_t moved_at;
+    struct instant moved_at;
     bool paused; /* the socket is not read */
 };
 

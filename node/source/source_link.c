@@ -11,7 +11,7 @@
 constexpr int MAX_CANDIDATES = 64; /* source.refused has one bit for each */
 constexpr int UNREACHABLE = 2003;  /* MySQL's error number for a failed connect */
 /* longest delay after a failed connect */
-constexpr int UNREACHABLE_MAX_MS = 1000;
+constexpr struct duration UNREACHABLE_MAX = SECONDS(1);
 
 /* For each phase, the phases that may follow it, as bits. Besides these, the link can be switched
  * off, or begin again with SOURCE_PREPARING, in every phase. */
@@ -179,18 +179,18 @@ __attribute__((format(printf, 3, 0))) static void note_error(struct source *s, u
 static void retry_after_delay(struct source *s, bool full_round)
 {
     uint32_t jitter;
-    uint64_t limit = full_round ? s->backoff_ms : SOURCE_BACKOFF_FIRST_MS;
+    struct duration limit = full_round ? s->backoff : SOURCE_BACKOFF_FIRST_TIME;
     env_random(s->loop, &jitter, sizeof jitter);
-    uint64_t ms = limit / 2 + jitter % (limit / 2 + 1);
+    struct duration duration =
+        MILLISECONDS(duration_ms(limit) / 2 + jitter % (duration_ms(limit) / 2 + 1));
     if (full_round) {
         s->refused &= ~s->lacking; /* retry the servers that were refused only for now */
-        s->backoff_ms = s->backoff_ms * 2 > SOURCE_BACKOFF_MAX_MS ? SOURCE_BACKOFF_MAX_MS
-                                                                  : s->backoff_ms * 2;
+        s->backoff = time_min(SOURCE_BACKOFF_MAX, duration_mul(s->backoff, 2));
     }
     env_log(s->loop, ENV_WARN, "source: %s; retrying in %llu ms source=%s", s->status.error,
-            (unsigned long long)ms, s->status.address);
+            (unsigned long long)duration_ms(duration), s->status.address);
     source_phase(s, SOURCE_WAITING);
-    env_timer_start(&s->timer, ms * ENV_MS);
+    env_timer_start(&s->timer, duration);
 }
 
 bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
@@ -201,9 +201,9 @@ bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
     note_error(s, code, fmt, ap);
     va_end(ap);
     source_disconnect(s);
-    if (code == UNREACHABLE && s->backoff_ms > UNREACHABLE_MAX_MS) {
+    if (code == UNREACHABLE && time_gt(s->backoff, UNREACHABLE_MAX)) {
         /* Probably the source is restarting. Its commits will wait for us, so do not wait long. */
-        s->backoff_ms = UNREACHABLE_MAX_MS;
+        s->backoff = UNREACHABLE_MAX;
     }
     if (!streamed) { /* a source that we were following is tried again before the other addresses */
         (void)source_next_candidate(s, &full_round); /* without one, the address stays */
@@ -241,14 +241,14 @@ bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
     }
     source_phase(s, SOURCE_REFUSED);
     if (s->lacking) {
-        env_timer_start(&s->timer, SOURCE_LOOK_AGAIN_S * ENV_S);
+        env_timer_start(&s->timer, SOURCE_LOOK_AGAIN_TIME);
     }
     return false;
 }
 
 void source_reset_backoff(struct source *s)
 {
-    s->backoff_ms = SOURCE_BACKOFF_FIRST_MS;
+    s->backoff = SOURCE_BACKOFF_FIRST_TIME;
     s->status.error[0] = 0;
     s->status.error_code = 0;
 }

@@ -35,7 +35,7 @@ static void probe_timer_fired(struct env_timer *timer)
     } else {
         /* If this process was suspended, an early answer may be unread. Let the loop poll first. */
         s->probe.is_delay_over = true;
-        env_timer_start(timer, ENV_MS);
+        env_timer_start(timer, MILLISECONDS(1));
     }
 }
 
@@ -44,14 +44,14 @@ void source_probe_open(struct source *s)
     env_timer_open(s->loop, &s->probe.timer, probe_timer_fired);
 }
 
-void source_expect_probe(struct source *s, const char *name, uint64_t round_trip_us,
+void source_expect_probe(struct source *s, const char *name, struct duration round_trip_time,
                          bool is_suspect, bool tests_barrier)
 {
     struct source_probe *p = &s->probe;
     probe_end_delay(s, s->status.phase == SOURCE_STREAMING ? PROBE_EXPECTED : PROBE_UNKNOWN);
     p->number++;
     p->expected_at = env_now(s->loop);
-    p->round_trip_us = round_trip_us;
+    p->round_trip = round_trip_time;
     p->is_suspect = is_suspect;
     p->tests_barrier = tests_barrier;
     snprintf(p->name, sizeof p->name, "%s", name);
@@ -78,8 +78,7 @@ bool source_probe_take_event(struct source *s, const uint8_t *event, size_t n, b
         return false;
     }
     p->progress = PROBE_RECEIVED;
-    p->delay_us = decide_ack_delay_us(p->round_trip_us, (env_now(s->loop) - p->expected_at) / 1000,
-                                      p->is_suspect);
+    p->delay = decide_ack_delay(p->round_trip, env_since(s->loop, p->expected_at), p->is_suspect);
     return true;
 }
 
@@ -92,7 +91,7 @@ bool source_probe_delays(struct source *s, bool is_for_barrier, uint64_t number,
         return false;
     }
     if (!p->ack_position) {
-        env_timer_start(&p->timer, p->delay_us * 1000);
+        env_timer_start(&p->timer, p->delay);
     }
     snprintf(p->ack_file, sizeof p->ack_file, "%s", file);
     p->ack_position = position;
@@ -101,5 +100,5 @@ bool source_probe_delays(struct source *s, bool is_for_barrier, uint64_t number,
 
 void source_note_probe_returned(struct source *s)
 {
-    s->status.large_until = 0;
+    s->status.large_until = INSTANT_NONE;
 }

@@ -22,17 +22,18 @@
  * compare the histories, and the real one follows. */
 constexpr int READY_CONNECTIONS = 3;
 /* at each interval a connection is queried, and a missing one opened */
-constexpr int TEND_INTERVAL_MS = 500;
-constexpr int ANSWER_S = 3;   /* time limit of the short query */
-constexpr int BREAK_MS = 900; /* a longer time between two answers is a break in the contact */
+constexpr struct duration TEND_INTERVAL = MILLISECONDS(500);
+constexpr struct duration ANSWER_TIME = SECONDS(3); /* time limit of the short query */
+/* a longer time between two answers is a break in the contact */
+constexpr struct duration BREAK_TIME = MILLISECONDS(900);
 
 struct ready_connection {
     struct source_ready *pool;
-    struct client *client; /* NULL: none */
-    size_t candidate;      /* number of its address in settings.host */
-    bool usable;           /* it reached the server that the cluster follows */
-    uint64_t asked;        /* when the last query was sent */
-    uint64_t busy_time;    /* the result of loop_busy_time when the last query was sent */
+    struct client *client;     /* NULL: none */
+    size_t candidate;          /* number of its address in settings.host */
+    bool usable;               /* it reached the server that the cluster follows */
+    struct instant asked;      /* when the last query was sent */
+    struct duration busy_time; /* the result of loop_busy_time when the last query was sent */
 };
 
 struct source_ready {
@@ -45,7 +46,7 @@ struct source_ready {
     enum cluster_reach reach; /* result of the last query or login */
     bool source_is_hung;
     struct recent round_trips;
-    uint64_t heard_at, heard_since; /* see struct cluster_contact */
+    struct instant heard_at, heard_since; /* see struct cluster_contact */
 };
 
 static void close_ready_connection(struct ready_connection *c)
@@ -68,10 +69,10 @@ static void ready_connection_failed(void *owner, uint16_t code, const char *why)
 static void open_missing_connection(struct source_ready *r);
 
 /* Returns how long the loop has run or waited for a processor so far, or 0 if that is unknown. */
-static uint64_t loop_busy_time(const struct source_ready *r)
+static struct duration loop_busy_time(const struct source_ready *r)
 {
     struct env_usage usage;
-    return env_usage(r->loop, &usage) ? usage.running + usage.waiting : 0;
+    return env_usage(r->loop, &usage) ? time_add(usage.running, usage.waiting) : DURATION_ZERO;
 }
 
 /* Records the round trip of an answer, less the time in which the loop was busy. Otherwise an
@@ -79,15 +80,17 @@ static uint64_t loop_busy_time(const struct source_ready *r)
  * in turn would hand over. */
 static void note_answer(struct source_ready *r, const struct ready_connection *c)
 {
-    uint64_t now = env_now(r->loop), took = now - c->asked;
-    if (!r->heard_at || now - r->heard_at > BREAK_MS * ENV_MS) {
+    struct instant now = env_now(r->loop);
+    struct duration took = time_diff(now, c->asked);
+    if (!time_is_set(r->heard_at) || time_gt(time_diff(now, r->heard_at), BREAK_TIME)) {
         r->heard_since = now;
     }
     r->heard_at = now;
-    uint64_t least = recent_least(&r->round_trips), busy_time = loop_busy_time(r);
-    if (least && took > least && c->busy_time && busy_time > c->busy_time) {
-        uint64_t busy = busy_time - c->busy_time;
-        took = took - least > busy ? took - busy : least;
+    struct duration least = recent_least(&r->round_trips), busy_time = loop_busy_time(r);
+    if (time_is_set(least) && time_gt(took, least) && time_is_set(c->busy_time) &&
+        time_gt(busy_time, c->busy_time)) {
+        struct duration busy = time_sub(busy_time, c->busy_time);
+        took = time_gt(time_sub(took, least), busy) ? time_sub(took, busy) : least;
     }
     recent_add(&r->round_trips, took);
 }
@@ -117,7 +120,7 @@ static void send_ready_query(void *owner)
     struct ready_connection *c = owner;
     c->busy_time = loop_busy_time(c->pool);
     c->asked = env_now(c->pool->loop);
-    client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_S * ENV_S, ready_query_answered);
+    client_query(c->client, "SELECT @@GLOBAL.server_id", ANSWER_TIME, ready_query_answered);
 }
 
 static void ready_session_set(void *owner, int, const struct result *)
@@ -130,7 +133,7 @@ static void ready_session_set(void *owner, int, const struct result *)
 static void set_ready_session(void *owner)
 {
     struct ready_connection *c = owner;
-    client_query(c->client, "SET SESSION wait_timeout = 60", ANSWER_S * ENV_S, ready_session_set);
+    client_query(c->client, "SET SESSION wait_timeout = 60", ANSWER_TIME, ready_session_set);
 }
 
 static const struct client_handler ready_client_handler = {.ready = set_ready_session,
@@ -169,7 +172,7 @@ void source_ready_close(struct source_ready *r)
     r->candidate = 0;
     r->reach = CLUSTER_REACH_UNKNOWN;
     r->round_trips = (struct recent){};
-    r->heard_at = r->heard_since = 0;
+    r->heard_at = r->heard_since = INSTANT_NONE;
 }
 
 /* Opens the first connection that is missing. Only one login at a time, or they pile up at a source
@@ -191,7 +194,7 @@ static void query_oldest_connection(struct source_ready *r)
     struct ready_connection *oldest = nullptr;
     for (size_t i = 0; i < READY_CONNECTIONS; i++) {
         struct ready_connection *c = &r->all[i];
-        if (c->usable && client_idle(c->client) && (!oldest || c->asked < oldest->asked)) {
+        if (c->usable && client_idle(c->client) && (!oldest || time_lt(c->asked, oldest->asked))) {
             oldest = c;
         }
     }
@@ -215,7 +218,7 @@ bool source_ready_look(struct source_ready *r)
 static void ready_timer_fired(struct env_timer *timer)
 {
     struct source_ready *r = CONTAINER_OF(timer, struct source_ready, timer);
-    env_timer_start(timer, TEND_INTERVAL_MS * ENV_MS);
+    env_timer_start(timer, TEND_INTERVAL);
     if (source_ready_look(r)) {
         open_missing_connection(r);
         query_oldest_connection(r);
@@ -255,7 +258,7 @@ struct source_ready *source_ready_new(struct env *loop, struct cluster *cluster)
         r->all[i].pool = r;
     }
     env_timer_open(loop, &r->timer, ready_timer_fired);
-    env_timer_start(&r->timer, TEND_INTERVAL_MS * ENV_MS);
+    env_timer_start(&r->timer, TEND_INTERVAL);
     return r;
 }
 
@@ -299,11 +302,11 @@ void source_get_contact(const struct source *s, struct cluster_contact *contact)
     const struct state *state = cluster_state(s->cluster);
     uint32_t id = servers_source_id(state);
     if (barrier_may_be_armed(servers_barrier(state, id)) && !feeds_report(s->feeds, id).is_known) {
-        contact->round_trip = 0;
+        contact->round_trip = DURATION_ZERO;
     }
     /* While the link does not read its socket, a silence says nothing about the source. */
-    uint64_t read_at = s->paused ? env_now(s->loop) : s->read_at;
-    if (s->status.phase != SOURCE_OFF && read_at > contact->heard_at) {
+    struct instant read_at = s->paused ? env_now(s->loop) : s->read_at;
+    if (s->status.phase != SOURCE_OFF && time_gt(read_at, contact->heard_at)) {
         contact->heard_at = read_at;
     }
 }

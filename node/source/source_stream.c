@@ -43,9 +43,11 @@ struct inflight_entry { /* an entry that was proposed and is not applied yet */
     struct source *source;
     uint64_t connection;
     char file[FILE_NAME_SIZE];
-    uint64_t ack, asked_at, probe; /* as in struct source_batch */
-    uint64_t boundary;             /* the same; 0: no transaction ends in this entry */
-    uint64_t passed_probe;         /* the number of the probe that `boundary` covers; 0: none */
+    uint64_t ack;
+    struct instant asked_at;
+    uint64_t probe;        /* as in struct source_batch */
+    uint64_t boundary;     /* the same; 0: no transaction ends in this entry */
+    uint64_t passed_probe; /* the number of the probe that `boundary` covers; 0: none */
     size_t bytes;
     uint64_t transactions;
     /* False: the entry has only a part of a transaction, which is cut off again if the connection
@@ -61,7 +63,8 @@ static void batch_begin(struct source *s)
     buf_reset(&s->batch.txns);
     s->batch.offset = s->status.data_end = s->position;
     s->batch.last = (struct store_txn){.end = s->position};
-    s->batch.ack = s->batch.asked_at = s->batch.transactions = 0;
+    s->batch.ack = s->batch.transactions = 0;
+    s->batch.asked_at = INSTANT_NONE;
     s->batch.complete = false;
 }
 
@@ -69,12 +72,12 @@ static void batch_begin(struct source *s)
 static void record_ack_latency(struct source *s, const struct inflight_entry *f)
 {
     struct cluster_times t = cluster_times(s->cluster);
-    uint64_t now = env_now(s->loop), stored = t.stored > t.begun ? t.stored : t.begun;
-    latency_add(&s->latency[STAGE_RECEIVE], t.begun - f->asked_at);
-    latency_add(&s->latency[STAGE_WAL], stored - t.begun);
-    latency_add(&s->latency[STAGE_PEERS], t.applied - stored);
-    latency_add(&s->latency[STAGE_ACK], now - t.applied);
-    latency_add(&s->latency[STAGE_TOTAL], now - f->asked_at);
+    struct instant now = env_now(s->loop), stored = time_max(t.stored, t.begun);
+    latency_add(&s->latency[STAGE_RECEIVE], time_diff(t.begun, f->asked_at));
+    latency_add(&s->latency[STAGE_WAL], time_diff(stored, t.begun));
+    latency_add(&s->latency[STAGE_PEERS], time_diff(t.applied, stored));
+    latency_add(&s->latency[STAGE_ACK], time_diff(now, t.applied));
+    latency_add(&s->latency[STAGE_TOTAL], time_diff(now, f->asked_at));
 }
 
 void source_stream_ack(struct source *s, const char *file, uint64_t position)
@@ -213,7 +216,8 @@ static void batch_propose(struct source *s)
     buf_reset(&b->bytes);
     buf_reset(&b->txns);
     b->last = (struct store_txn){.end = b->offset};
-    b->ack = b->asked_at = b->transactions = 0;
+    b->ack = b->transactions = 0;
+    b->asked_at = INSTANT_NONE;
     b->complete = false;
 }
 
@@ -360,10 +364,10 @@ static void take_rotate(struct source *s, const uint8_t *event, size_t n)
 static void allow_for_large_commit(struct source *s, uint64_t bytes)
 {
     constexpr int SECONDS_PER_MIB = 10;
-    constexpr int LONGEST_S = 3600;
+    constexpr struct duration LONGEST_TIME = SECONDS(3600);
     uint64_t seconds = (bytes >> 20) * SECONDS_PER_MIB;
-    uint64_t until = s->read_at + (seconds < LONGEST_S ? seconds : LONGEST_S) * ENV_S;
-    if (seconds && until > s->status.large_until) {
+    struct instant until = time_add(s->read_at, time_min(SECONDS(seconds), LONGEST_TIME));
+    if (seconds && time_gt(until, s->status.large_until)) {
         s->status.large_until = until;
     }
 }
@@ -414,7 +418,7 @@ static void add_event(struct source *s, const struct event_header *h, const uint
     if (wants_ack && !source_has_old_name(s, s->file)) {
         s->batch.ack = end;
         s->batch.probe = s->probe.progress == PROBE_RECEIVED ? s->probe.number : 0;
-        s->batch.asked_at = s->batch.asked_at ? s->batch.asked_at : s->read_at;
+        s->batch.asked_at = time_is_set(s->batch.asked_at) ? s->batch.asked_at : s->read_at;
         s->status.semi_sync = true; /* it may have been off when we connected */
     }
     if (s->batch.bytes.len >= ENTRY_EVENTS_TARGET) {
@@ -581,7 +585,7 @@ void source_stream_begin(struct source *s)
     if (held && held->era == s->era) { /* as the dump request does for semi-sync */
         source_stream_feed(s, held->name, s->batch.boundary);
     }
-    env_timer_start(&s->timer, SOURCE_SILENCE_S * ENV_S);
+    env_timer_start(&s->timer, SOURCE_SILENCE);
     if (s->status.semi_sync && s->peer.origin.flavour == FLAVOUR_MYSQL &&
         cluster_voters(s->cluster) == 1) {
         env_log(s->loop, ENV_WARN, MSG_SINGLE_NODE);

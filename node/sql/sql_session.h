@@ -72,7 +72,7 @@ struct sql_session {
     const struct sql_vars *loop_values;
     /* time at which the statement stops waiting for transactions (node/admin/sql_run.c); 0: it has
      * not begun to wait */
-    uint64_t wait_until;
+    struct instant wait_until;
     uint32_t roles;           /* ROLE_* bits; root on the local socket has all of them */
     struct reply_note *notes; /* notes of the last statement, for SHOW WARNINGS; NULL: none */
     size_t n_notes;
@@ -134,7 +134,7 @@ struct sql_statement {
      * GTID is unset (it has no flavour), the loop sends them at once. */
     struct gtid awaited;
     /* For sql_waits_for_file: the loop sends the values no sooner than `again_at`. */
-    uint64_t waits_since, again_at;
+    struct instant waits_since, again_at;
 };
 
 /* Copies everything that the loop needs of the session. */
@@ -166,7 +166,8 @@ struct sql_request {
     /* for ALTER CLUSTER LEADER, see node/admin/members/sql_cluster.c: the old leader, and the time
      * limit; both 0 at first */
     struct {
-        uint64_t from, until;
+        uint64_t from;
+        struct instant until;
     } move;
     struct reply reply;
     /* Runs on `worker` and frees the request. It is never called inside control_submit. If `worker`

@@ -15,9 +15,9 @@
 #include "protocol/base/mem.h"
 #include "raft/state/servers.h"
 
-constexpr int LOOK_S = 5; /* seconds between two looks while nobody asks */
-/* seconds within which an election or a switchover has to restore the verdict */
-constexpr int PASSING_S = 10;
+constexpr struct duration LOOK_TIME = SECONDS(5); /* the time between two looks while nobody asks */
+/* the time within which an election or a switchover has to restore the verdict */
+constexpr struct duration PASSING_TIME = SECONDS(10);
 
 struct problems {
     struct control *control;
@@ -34,8 +34,8 @@ struct outdated_proxy *problems_proxies(struct problems *problems)
     return problems->proxies;
 }
 
-static uint64_t problems_first_found(const struct problem_list *known, const struct problem *p,
-                                     uint64_t now)
+static struct wall_time problems_first_found(const struct problem_list *known,
+                                             const struct problem *p, struct wall_time now)
 {
     for (const struct problem *k = known->first; k; k = k->next) {
         if (k->kind == p->kind && !strcmp(k->subject, p->subject)) {
@@ -60,19 +60,20 @@ static void name_cluster_in_command(const struct control *control, struct proble
 static bool trouble_has_lasted(const struct control *control)
 {
     char reason[64];
-    uint64_t since;
+    struct wall_time since;
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
     (void)monitor_verdict(control->monitor, reason, sizeof reason, &since);
-    return env_wall(control->loop) >= since + PASSING_S * UINT64_C(1000000) ||
-           failover.outage.seconds >= PASSING_S;
+    return time_ge(env_wall(control->loop), time_add(since, PASSING_TIME)) ||
+           failover.outage.seconds >= duration_s(PASSING_TIME);
 }
 
 void problems_find(struct control *control, struct problem_list *list)
 {
     struct problems *problems = control->problems;
     struct problem_list known = {nullptr};
-    uint64_t leader = cluster_leader(control->cluster), now = env_wall(control->loop);
+    uint64_t leader = cluster_leader(control->cluster);
+    struct wall_time now = env_wall(control->loop);
     (void)uploaders_current(control); /* an archive falls behind also if no member reports */
     inventory_note_term(control);
     if (!leader || leader == cluster_id(control->cluster)) {
@@ -84,7 +85,7 @@ void problems_find(struct control *control, struct problem_list *list)
     for (struct problem *p = list->first; p; p = p->next) {
         name_cluster_in_command(control, p);
         p->is_passing = p->is_passing && !trouble_has_lasted(control);
-        if (!p->since) {
+        if (!time_is_set(p->since)) {
             p->since = problems_first_found(&problems->known, p, now);
             problem_add(&known, p->kind, p->subject, "%s", "")->since = p->since;
         }
@@ -97,7 +98,7 @@ static void problems_timer_fired(struct env_timer *timer)
 {
     struct problems *problems = CONTAINER_OF(timer, struct problems, timer);
     LOCAL_PROBLEMS(list);
-    env_timer_start(timer, LOOK_S * ENV_S);
+    env_timer_start(timer, LOOK_TIME);
     problems_find(problems->control, &list);
     replicas_forget_refused(problems->control);
 }
@@ -107,7 +108,7 @@ static void writes_timer_fired(struct env_timer *timer)
     struct problems *problems = CONTAINER_OF(timer, struct problems, writes_timer);
     struct writes_facts facts = problems_get_writes_facts(problems->control);
     uint32_t server_id = servers_source_id(cluster_state(problems->control->cluster));
-    env_timer_start(timer, ENV_S);
+    env_timer_start(timer, SECONDS(1));
     if (server_id != problems->writes_server_id) {
         problems->writes_server_id = server_id;
         problems->writes = (struct writes_history){};
@@ -125,9 +126,9 @@ struct problems *problems_new(struct control *control)
 {
     struct problems *problems = MEM_NEW(struct problems, .control = control);
     env_timer_open(control->loop, &problems->timer, problems_timer_fired);
-    env_timer_start(&problems->timer, LOOK_S * ENV_S);
+    env_timer_start(&problems->timer, LOOK_TIME);
     env_timer_open(control->loop, &problems->writes_timer, writes_timer_fired);
-    env_timer_start(&problems->writes_timer, ENV_S);
+    env_timer_start(&problems->writes_timer, SECONDS(1));
     return problems;
 }
 

@@ -37,7 +37,7 @@ struct writes_verdict problems_judge_writes(const struct control *control);
 constexpr int OUTDATED_PROXIES_MAX = 32;
 struct outdated_proxy {
     char address[64], missing[MEMBER_ADDRESS_SIZE + 40];
-    uint64_t seen_at; /* ns; 0: the slot is free */
+    struct instant seen_at; /* 0: the slot is free */
     bool misses_source;
 };
 struct outdated_proxy *problems_proxies(struct problems *problems); /* returns all the slots */

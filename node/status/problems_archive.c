@@ -8,8 +8,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-constexpr int TAKEOVER_S = 10; /* seconds in which another member replaces one that has failed */
-constexpr int STALLED_S = 600; /* seconds beyond the interval without progress that are critical */
+/* the time in which another member replaces one that has failed */
+constexpr struct duration TAKEOVER_TIME = SECONDS(10);
+/* the time beyond the interval without progress that are critical */
+constexpr struct duration STALLED_TIME = SECONDS(600);
 constexpr int STALLED_INTERVALS = 60; /* the same in intervals, if that is shorter */
 
 static const char SUBJECT[] = "archive";
@@ -19,7 +21,7 @@ static const struct uploader *last_failure(const struct uploaders *u, bool only_
 {
     const struct uploader *last = nullptr;
     for (const struct uploader *m = u->all; m < u->all + CLUSTER_MEMBERS_MAX; m++) {
-        if (m->failed_at > (last ? last->failed_at : u->progress_at) &&
+        if (time_gt(m->failed_at, last ? last->failed_at : u->progress_at) &&
             (m->differs || !only_differs)) {
             last = m;
         }
@@ -30,23 +32,28 @@ static const struct uploader *last_failure(const struct uploaders *u, bool only_
 static void find_lag(const struct control *control, const struct uploaders *u,
                      struct problem_list *list)
 {
-    uint64_t interval = setting_number(cluster_state(control->cluster),
-                                       SETTING_ID_archive_interval);
+    struct duration interval = setting_duration(cluster_state(control->cluster),
+                                                SETTING_ID_archive_interval);
     struct archive_lag lag = uploaders_lag(control);
     const struct uploader *failed = last_failure(u, false);
     char why[512] = "";
     /* The files that were there before `archive set` are old, but are not late at once. */
-    uint64_t now = env_now(control->loop), watched = (now - u->began_at) / ENV_S;
-    uint64_t late = failed || lag.seconds < watched ? lag.seconds : watched;
-    uint64_t idle = u->progress_at ? (now - u->progress_at) / ENV_S : watched;
-    idle = idle < lag.seconds ? idle : lag.seconds;
-    if (late <= 2 * interval + TAKEOVER_S) {
+    struct instant now = env_now(control->loop);
+    struct duration watched = duration_whole_s(time_diff(now, u->began_at));
+    struct duration late = failed || time_lt(SECONDS(lag.seconds), watched) ? SECONDS(lag.seconds)
+                                                                            : watched;
+    struct duration idle = time_is_set(u->progress_at)
+                               ? duration_whole_s(time_diff(now, u->progress_at))
+                               : watched;
+    idle = time_min(idle, SECONDS(lag.seconds));
+    if (time_le(late, time_add(duration_mul(interval, 2), TAKEOVER_TIME))) {
         return;
     }
     if (failed) {
         snprintf(why, sizeof why, "; node %" PRIu64 ": %s", failed->id, failed->error);
     }
-    bool is_stalled = idle > interval + STALLED_S || idle > STALLED_INTERVALS * interval;
+    bool is_stalled = time_gt(idle, time_add(interval, STALLED_TIME)) ||
+                      time_gt(idle, duration_mul(interval, STALLED_INTERVALS));
     struct problem *p = problem_add(
         list, is_stalled ? PROBLEM_archive_stalled : PROBLEM_archive_behind, SUBJECT,
         "the archive is missing the binlog of the last %" PRIu64 " s (%" PRIu64 " KiB)%s",

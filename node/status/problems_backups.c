@@ -20,7 +20,7 @@ static void report_overdue_backup(const struct backup_set *set, struct problem_l
 {
     const struct base_backup *newest = backup_summarize(set).newest;
     char time[SQL_TIME_SIZE];
-    sql_time_text(newest ? newest->ended * 1000000 : 0, time);
+    sql_time_text(newest ? wall_time_from_s(newest->ended) : WALL_TIME_NONE, time);
     bool is_upgraded = false;
     for (size_t i = 0; i < set->n; i++) {
         is_upgraded |= set->all[i].needs_older_server;

@@ -42,18 +42,19 @@
     "If the source has changed, look for missing transactions in the old source's binlog and in the nodes' salvage directories (mysqlbinlog). No old source is rewound until you acknowledge the alarm"
 /* clang-format on */
 
-/* A semi-sync timeout below this many seconds may be over before an election or a restart. A
- * longer one was somebody's choice. */
-constexpr int SHORT_TIMEOUT_S = 10;
-constexpr int DISK_SLOW_MS = 50;
-constexpr int STALLED_S = 3;
-constexpr int SLOW_CHANGE_S = 10; /* an ordinary failover has ended by then */
-/* seconds after which a source change is overdue, even if somebody works on it */
-constexpr int CHANGE_S = 30;
+/* A semi-sync timeout below this time may be over before an election or a restart. A longer one was
+ * somebody's choice. */
+constexpr struct duration SHORT_TIMEOUT = SECONDS(10);
+constexpr struct duration DISK_SLOW_TIME = MILLISECONDS(50);
+constexpr struct duration STALLED_TIME = SECONDS(3);
+/* an ordinary failover has ended by then */
+constexpr struct duration SLOW_CHANGE_TIME = SECONDS(10);
+/* the time after which a source change is overdue, even if somebody works on it */
+constexpr struct duration CHANGE_TIME = SECONDS(30);
 /* the same once clients can write; there may be many events to enable */
-constexpr int TIDYING_S = 900;
-/* seconds after the start of a source change until its hook must have succeeded */
-constexpr int HOOK_S = 60;
+constexpr struct duration TIDYING_TIME = SECONDS(900);
+/* the time after the start of a source change until its hook must have succeeded */
+constexpr struct duration HOOK_TIME = SECONDS(60);
 
 /* ---- the members ---- */
 
@@ -87,12 +88,12 @@ static void add_unreachable_member(const struct control *control,
 {
     char age[40] = "";
     if (m->reported) {
-        snprintf(age, sizeof age, " for %llu s", (unsigned long long)(m->age / ENV_S));
+        snprintf(age, sizeof age, " for %llu s", (unsigned long long)duration_s(m->age));
     }
     struct problem *p = problem_add(list, PROBLEM_member_unreachable, problem_node(m->id).text,
                                     "node %" PRIu64 " has been unreachable%s%s", m->id, age,
                                     m->role == CLUSTER_VOTER ? margin : "");
-    p->since = m->reported ? env_wall(control->loop) - m->age / 1000 : control->started_wall;
+    p->since = m->reported ? time_sub(env_wall(control->loop), m->age) : control->started_wall;
     if (cluster_leader(control->cluster)) {
         problem_advise(
             p, "Start holdfastd there, or check the network to it. Only if its disk is lost",
@@ -111,12 +112,13 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
                                         "the disk of %s has not answered for %" PRIu64 " s%s",
                                         node.text, m->speed.stalled_ms / 1000,
                                         m->role == CLUSTER_VOTER ? margin : "");
-        p->since = env_wall(control->loop) - m->age / 1000 - m->speed.stalled_ms * 1000;
+        p->since = time_sub(time_sub(env_wall(control->loop), m->age),
+                            MILLISECONDS(m->speed.stalled_ms));
         problem_advise(
             p,
             "Check the storage of that host; the node resumes when its disk does. Only if the disk is lost",
             "holdfast member replace %" PRIu64, m->id);
-    } else if (m->up && m->reported && m->speed.disk_us >= DISK_SLOW_MS * 1000) {
+    } else if (m->up && m->reported && m->speed.disk_us >= duration_ms(DISK_SLOW_TIME) * 1000) {
         problem_advise(
             problem_add(list, PROBLEM_disk_slow, node.text,
                         "the disk of %s is slow: a write takes %" PRIu64 " ms", node.text,
@@ -182,13 +184,13 @@ static void find_damaged_logs(const struct control *control,
  * refuses logins but keeps the link. */
 static bool source_may_be_down(const struct control *control)
 {
-    constexpr int SILENT_MS = 1500; /* three heartbeats */
+    constexpr struct duration SILENT_TIME = MILLISECONDS(1500); /* three heartbeats */
     struct source_status link;
     struct monitor_report report;
     source_get_status(control->source, &link);
     monitor_get_report(control->monitor, &report);
     return link.phase != SOURCE_STREAMING || source_is_new(control->source) || report.error[0] ||
-           (!link.waits_for_room && env_now(control->loop) - link.heard_at >= SILENT_MS * ENV_MS);
+           (!link.waits_for_room && time_ge(env_since(control->loop, link.heard_at), SILENT_TIME));
 }
 
 static void add_shut_out_member(const struct control *control, const char *node,
@@ -246,7 +248,7 @@ static void find_member_problems(const struct control *control, struct problem_l
             problem_advise(
                 problem_add(list, PROBLEM_member_behind, node.text,
                             "%s has not kept up for %" PRIu64 " s", node.text,
-                            (uint64_t)(m->behind_for / ENV_S)),
+                            duration_s(m->behind_for)),
                 "If this persists, its network or its disk is too slow for the binlog. To see its lag",
                 "holdfast member list");
         }
@@ -296,16 +298,19 @@ static void find_stalled_commits(const struct control *control, const struct sou
     monitor_get_report(control->monitor, &report);
     struct barrier_report barrier =
         monitor_get_barrier(control->monitor, servers_source_id(cluster_state(control->cluster)));
-    uint64_t stalled_s = link->semi_sync ? link->stalled / ENV_S : 0;
-    uint64_t seconds = stalled_s > report.waiting_s ? stalled_s : report.waiting_s;
+    struct duration stalled_for = link->semi_sync ? duration_whole_s(link->stalled) : DURATION_ZERO;
+    struct duration duration = time_max(stalled_for, report.waiting_for);
     struct failover_report failover;
     failover_get_report(control->failover, &failover);
     const struct outage *outage = &failover.outage;
     bool is_changing = source_change_owns_source(cluster_state(control->cluster));
     enum cause cause = outage->seconds && !is_changing ? outage->cause : CAUSE_NONE;
-    uint64_t hangs_s = cause == CAUSE_VOLUME ? outage->seconds : report.disk_hangs_s;
-    seconds = cause == CAUSE_PATH && outage->seconds > seconds ? outage->seconds : seconds;
-    if (cause == CAUSE_HUNG || (is_changing && outage->seconds >= SLOW_CHANGE_S)) {
+    struct duration hangs_for = cause == CAUSE_VOLUME ? SECONDS(outage->seconds)
+                                                      : report.disk_hangs_for;
+    duration = cause == CAUSE_PATH && time_gt(SECONDS(outage->seconds), duration)
+                   ? SECONDS(outage->seconds)
+                   : duration;
+    if (cause == CAUSE_HUNG || (is_changing && outage->seconds >= duration_s(SLOW_CHANGE_TIME))) {
         problem_advise(
             problem_add(list, PROBLEM_commits_stalled, link->address,
                         "writes have been down for %" PRIu64 " s: %s", outage->seconds,
@@ -314,10 +319,10 @@ static void find_stalled_commits(const struct control *control, const struct sou
             "holdfast history");
         return;
     }
-    if (hangs_s) {
+    if (time_is_set(hangs_for)) {
         problem_add(list, PROBLEM_source_disk_hangs, link->address,
                     "commits on %s have been waiting for its disk for %" PRIu64 " s%s%s",
-                    link->address, hangs_s, cause == CAUSE_VOLUME ? ": " : "",
+                    link->address, duration_s(hangs_for), cause == CAUSE_VOLUME ? ": " : "",
                     cause == CAUSE_VOLUME ? outage->reason : "")
             ->action = MSG_CHECK_HUNG_STORAGE;
     }
@@ -333,17 +338,19 @@ static void find_stalled_commits(const struct control *control, const struct sou
                 link->address),
             "Commits wait until there is room. Enlarge the disks, or see what keeps old files from being purged",
             "holdfast log purge --to %s --dry-run", newest);
-    } else if (seconds >= STALLED_S && barrier.holds_commits && !barrier.guard.is_known) {
+    } else if (time_ge(duration, STALLED_TIME) && barrier.holds_commits &&
+               !barrier.guard.is_known) {
         problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
                                    "commits on %s have been waiting at its barrier for %" PRIu64
                                    " s, because its guard is not connected to the leader",
-                                   link->address, seconds),
+                                   link->address, duration_s(duration)),
                        MSG_RESTART_GUARD,
                        "holdfast gate override --writable --accept-data-loss REASON");
-    } else if (seconds >= STALLED_S && !report.hanging_s && link->phase == SOURCE_STREAMING) {
+    } else if (time_ge(duration, STALLED_TIME) && !time_is_set(report.hanging_for) &&
+               link->phase == SOURCE_STREAMING) {
         problem_advise(problem_add(list, PROBLEM_commits_stalled, link->address,
                                    "commits on %s have been waiting for an ACK for %" PRIu64 " s",
-                                   link->address, seconds),
+                                   link->address, duration_s(duration)),
                        MSG_LOOK_FOR_SLOW_PATH, "holdfast member list");
     }
 }
@@ -366,7 +373,7 @@ static void find_missing_barrier(const struct control *control, const char *addr
         verdict_advise_protect(
             add_missing_barrier(list, address, "an override or a release has lifted it"),
             "Protect the source again", address);
-    } else if (b.unproven_s < BARRIER_PROOF_S) {
+    } else if (time_lt(b.unproven_for, BARRIER_PROOF_TIME)) {
         return;
     } else if (!b.guard.is_known) {
         add_missing_barrier(list, address, "its guard is not connected to the leader")->action =
@@ -387,9 +394,9 @@ static void find_missing_barrier(const struct control *control, const char *addr
 static void find_missing_proof(const struct control *control, const char *address,
                                struct problem_list *list)
 {
-    constexpr int OVERDUE_S = 30;
+    constexpr struct duration OVERDUE_TIME = SECONDS(30);
     struct proof_report proof = monitor_get_proof(control->monitor);
-    if (!proof.is_enabled || proof.returns_early || proof.unproved_s < OVERDUE_S) {
+    if (!proof.is_enabled || proof.returns_early || time_lt(proof.unproved_for, OVERDUE_TIME)) {
         return;
     }
     struct problem *p = problem_add(list, PROBLEM_no_proof, address,
@@ -430,7 +437,7 @@ static void find_risky_settings(const struct control *control, const char *addre
         }
     }
     if (acknowledges && setting_checks_timeout(report.checks, &timeout) &&
-        timeout < SHORT_TIMEOUT_S) {
+        timeout < duration_s(SHORT_TIMEOUT)) {
         problem_advise(
             problem_add(list, PROBLEM_short_timeout, address,
                         "commits continue without protection when no ACK arrives for %" PRIu64 " s",
@@ -575,9 +582,9 @@ static struct problem *add_failed_check(const struct control *control,
  * of status says, but needs no operator unless it lasts. */
 static bool is_ordinary_lag(const struct control *control, const struct failed_check *failed)
 {
-    constexpr int ORDINARY_LAG_S = 600;
+    constexpr struct duration ORDINARY_LAG = SECONDS(600);
     const struct sighting *seen = roster_sighting(control, failed->server.server_id);
-    return failed->row->id == CHECK_lag && (!seen->has_lag || seen->lag < ORDINARY_LAG_S);
+    return failed->row->id == CHECK_lag && (!seen->has_lag || seen->lag < duration_s(ORDINARY_LAG));
 }
 
 static void find_server_problems(const struct control *control, struct problem_list *list)
@@ -604,15 +611,16 @@ static void find_change_problems(const struct control *control, struct problem_l
     const struct state *state = cluster_state(control->cluster);
     const struct source_change *untold = source_change_untold(state);
     const struct source_change *change = source_change_unfinished(state);
-    uint64_t limit_s = change && change->step == SOURCE_CHANGE_WRITABLE ? TIDYING_S : CHANGE_S;
+    struct duration limit = change && change->step == SOURCE_CHANGE_WRITABLE ? TIDYING_TIME
+                                                                             : CHANGE_TIME;
     if (change && (failover_runner_is_gone(control->failover) ||
-                   env_wall(control->loop) > change->since + limit_s * 1000000)) {
+                   time_gt(env_wall(control->loop), time_add(change->since, limit)))) {
         problem_advise(
             problem_add(list, PROBLEM_change_unfinished, "cluster",
                         "a source change is not finished, so clients may not be able to write"),
             "Finish or undo it", REPAIR_COMMAND);
     } else if (untold && control->config->failover_command[0] &&
-               env_wall(control->loop) > untold->since + HOOK_S * UINT64_C(1000000)) {
+               time_gt(env_wall(control->loop), time_add(untold->since, HOOK_TIME))) {
         problem_add(list, PROBLEM_failover_hook_failed, "cluster",
                     "the [failover] command has not announced the new source, so clients may "
                     "still use the old one")
@@ -659,7 +667,7 @@ static void advise_on_alarm(struct problem *p, const struct alarm *a)
             p,
             "When the source has its binlog again, rebuild the replicas that differ, and take a new backup. Then acknowledge the alarm",
             "holdfast alarm ack %" PRIu64, a->id);
-    } else if (a->until) {
+    } else if (time_is_set(a->until)) {
         problem_advise(
             p, "The condition has cleared. When you have dealt with it, acknowledge the alarm",
             "holdfast alarm ack %" PRIu64, a->id);
@@ -690,9 +698,10 @@ static void find_stored_alarms(const struct state *state, struct problem_list *l
     };
     for (size_t i = 0; i < state->n_alarms; i++) {
         const struct alarm *a = &state->alarms[i];
-        if ((!a->until || !a->acknowledged) && a->kind && a->kind < sizeof kinds / sizeof *kinds) {
+        if ((!time_is_set(a->until) || !a->acknowledged) && a->kind &&
+            a->kind < sizeof kinds / sizeof *kinds) {
             char count[48] = "";
-            uint64_t lost = a->kind == ALARM_LOSS_WINDOW && !a->until
+            uint64_t lost = a->kind == ALARM_LOSS_WINDOW && !time_is_set(a->until)
                                 ? loss_count(a->from, state->executed)
                                 : 0;
             if (lost) {

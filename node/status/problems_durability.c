@@ -16,12 +16,12 @@
 static void find_source_staying_relaxed(const struct control *control, const char *address,
                                         const char *note, struct problem_list *list)
 {
-    constexpr int OVERDUE_S = 10;
+    constexpr struct duration OVERDUE_TIME = SECONDS(10);
     struct durability_report report = durability_get_report(control);
     struct source_status link;
     source_get_status(control->source, &link);
     if (report.reason[0] && link.phase == SOURCE_STREAMING &&
-        env_now(control->loop) - report.obeyed_at >= OVERDUE_S * ENV_S) {
+        time_ge(env_since(control->loop, report.obeyed_at), OVERDUE_TIME)) {
         problem_add(list, PROBLEM_source_stays_relaxed, address,
                     "the source %s is not syncing its commits, although %s%s%s", address,
                     report.reason, note[0] ? "; " : "", note)

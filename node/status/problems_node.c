@@ -25,7 +25,7 @@
     "The node repairs the file automatically from a member with an intact copy. If this persists, read the node's log, and check the other copies by running on each node"
 /* clang-format on */
 
-constexpr int DAY_S = 86400;
+constexpr struct duration DAY = SECONDS(86400);
 constexpr int CERTIFICATE_WARN_DAYS = 14;
 
 static void find_damaged_files(const struct control *control, const char *node,
@@ -75,13 +75,13 @@ static struct problem *find_old_certificate(const struct control *control, const
                                             const char *used_for, uint64_t expires,
                                             struct problem_list *list)
 {
-    uint64_t now = env_wall(control->loop) / 1000000;
+    uint64_t now = wall_time_s(env_wall(control->loop));
     char subject[64], when[SQL_TIME_SIZE];
-    if (!expires || expires > now + CERTIFICATE_WARN_DAYS * DAY_S) {
+    if (!expires || expires > now + CERTIFICATE_WARN_DAYS * duration_s(DAY)) {
         return nullptr;
     }
     snprintf(subject, sizeof subject, "%s %s", node, used_for);
-    sql_time_text(expires * 1000000, when);
+    sql_time_text(wall_time_from_s(expires), when);
     return problem_add(list, PROBLEM_certificate_expiring, subject,
                        "the certificate of %s for %s %s at %s", node, used_for,
                        expires > now ? "expires" : "expired", when);
@@ -195,7 +195,7 @@ static void find_refused_replicas(const struct control *control, const char *nod
                                   struct problem_list *list)
 {
     const struct refused_client *c;
-    uint64_t now = env_wall(control->loop);
+    struct wall_time now = env_wall(control->loop);
     for (size_t at = 0; (c = refused_next(serve_refused(control->serve), &at, now));) {
         char subject[256];
         snprintf(subject, sizeof subject, "%s %s@%s", node, c->user, c->host);
@@ -211,9 +211,10 @@ static void find_refused_replicas(const struct control *control, const char *nod
 static void find_starved_replicas(const struct control *control, const char *node,
                                   struct problem_list *list)
 {
-    constexpr int SEEN_S = 2; /* a dump that waits tries again several times a second */
-    uint64_t seen = control->counters.starved_at;
-    if (seen && seen + SEEN_S * ENV_S > env_now(control->loop) &&
+    /* a dump that waits tries again several times a second */
+    constexpr struct duration SEEN_TIME = SECONDS(2);
+    struct instant seen = control->counters.starved_at;
+    if (time_is_set(seen) && time_gt(time_add(seen, SEEN_TIME), env_now(control->loop)) &&
         filelist_first_local(cluster_state(control->cluster)->files) > 0) {
         problem_advise(
             problem_add(list, PROBLEM_replica_waits_for_archive, node,
@@ -240,7 +241,7 @@ static void find_failing_jobs(const struct control *control, const char *node,
         struct problem *p = problem_add(list, PROBLEM_job_fails, subject, "%s cannot %s%s%s: %s",
                                         is_of_leader ? "the leader" : node, job.purpose,
                                         address[0] ? " " : "", address, job.error);
-        p->since = env_wall(control->loop) - job.lasted / 1000;
+        p->since = time_sub(env_wall(control->loop), job.lasted);
         p->action = job.action;
     }
 }

@@ -19,13 +19,14 @@ constexpr int NAMES_SIZE = 8192;
 static void find_absent_replica(const struct control *control, const struct record_server *s,
                                 struct problem_list *list)
 {
-    constexpr int ABSENT_S = 10;
+    constexpr struct duration ABSENT_TIME = SECONDS(10);
     const struct state *state = cluster_state(control->cluster);
-    uint64_t seconds = roster_absent_for(control, s->server_id) / ENV_S;
-    if (seconds >= ABSENT_S && state_mode(state) != MODE_COPY && !servers_account(state)) {
+    struct duration duration = duration_whole_s(roster_absent_for(control, s->server_id));
+    if (time_ge(duration, ABSENT_TIME) && state_mode(state) != MODE_COPY &&
+        !servers_account(state)) {
         struct problem *p = problem_add(list, PROBLEM_replica_stopped, s->address,
                                         "%s has not been connected to any node for %" PRIu64 " s",
-                                        s->address, seconds);
+                                        s->address, duration_s(duration));
         if (problems_rejoin_must_wait(control)) {
             p->action = "Start the server if it is down. " PROBLEMS_AWAIT_SOURCE;
         } else {

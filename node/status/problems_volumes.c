@@ -10,7 +10,7 @@
 #define MSG_MAKE_ROOM "Free some space on that volume, or enlarge it"
 
 /* A single slow sync is no reason for a warning. */
-constexpr int LASTING_MS = 10000;
+constexpr struct duration LASTING_TIME = MILLISECONDS(10000);
 
 static void find_volume_problem(const struct control *control, const struct record_server *s,
                                 struct problem_list *list)
@@ -19,7 +19,7 @@ static void find_volume_problem(const struct control *control, const struct reco
     struct guard_report guard = feeds_report(feeds, s->server_id);
     bool is_candidate = s->candidate &&
                         s->server_id != servers_source_id(cluster_state(control->cluster));
-    if (is_candidate && guard.faulty_ms >= LASTING_MS) {
+    if (is_candidate && guard.faulty_ms >= duration_ms(LASTING_TIME)) {
         problem_add(list, PROBLEM_server_volume, s->address,
                     "the %s volume of the candidate %s is %s", VOLUME_USE_NAMES[guard.volume],
                     s->address, VOLUME_HEALTH_NAMES[guard.health])

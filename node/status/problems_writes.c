@@ -22,7 +22,8 @@ struct writes_facts problems_get_writes_facts(const struct control *control)
 {
     const struct state *state = cluster_state(control->cluster);
     const struct source_change *change = source_change_unfinished(state);
-    uint64_t leaderless = cluster_leaderless_since(control->cluster), now = env_wall(control->loop);
+    struct wall_time leaderless = cluster_leaderless_since(control->cluster),
+                     now = env_wall(control->loop);
     struct source_status link;
     struct failover_report failover;
     source_get_status(control->source, &link);
@@ -35,14 +36,16 @@ struct writes_facts problems_get_writes_facts(const struct control *control)
         .is_released = quorum_knows_release(control->cluster),
         .is_leader = cluster_leading(control->cluster),
         .has_leader = cluster_leader(control->cluster) != 0,
-        .leaderless_s = leaderless && leaderless < now ? (now - leaderless) / 1000000 : 0,
+        .leaderless_for = time_is_set(leaderless) && time_lt(leaderless, now)
+                              ? duration_whole_s(time_diff(now, leaderless))
+                              : DURATION_ZERO,
         .is_changing = change && change->step != SOURCE_CHANGE_WRITABLE,
         .is_routine = change ? change->kind == SOURCE_CHANGE_SWITCHOVER : is_connecting,
         .waives_read_only = state_policy(state).waived.has[CHECK_read_only],
         .has_broken_volume =
             monitor_get_barrier(control->monitor, servers_source_id(state)).guard.health >=
             VOLUME_FULL,
-        .outage_s = failover.outage.seconds,
+        .outage_time = SECONDS(failover.outage.seconds),
         .outage_reason = failover.outage.seconds ? failover.outage.reason : "",
         .source = monitor_get_activity(control->monitor)};
 }

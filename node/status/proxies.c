@@ -19,7 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int SILENT_S = 20;
+constexpr struct duration SILENT_TIME = SECONDS(20);
 
 /* HAProxy resolves a name only when it starts. So the file lists each name with the IP addresses
  * that it had then, as in "db2:3306,db2:3306@10.0.0.12". */
@@ -91,9 +91,9 @@ void sql_report_proxy(struct sql_call *call)
     proxies_find_missing(call->control, knows, &seen);
     for (struct outdated_proxy *p = all; p < all + OUTDATED_PROXIES_MAX; p++) {
         if (!strcmp(p->address, seen.address)) {
-            *p = (struct outdated_proxy){.seen_at = 0};
+            *p = (struct outdated_proxy){.seen_at = INSTANT_NONE};
         }
-        slot = p->seen_at < slot->seen_at ? p : slot;
+        slot = time_lt(p->seen_at, slot->seen_at) ? p : slot;
     }
     if (seen.missing[0]) {
         *slot = seen;
@@ -103,7 +103,7 @@ void sql_report_proxy(struct sql_call *call)
 
 static bool proxy_reports(const struct control *control, const struct outdated_proxy *p)
 {
-    return p->seen_at && env_now(control->loop) - p->seen_at < SILENT_S * ENV_S;
+    return time_is_set(p->seen_at) && time_lt(env_since(control->loop, p->seen_at), SILENT_TIME);
 }
 
 /* Status names only one outdated proxy, and prefers one that does not know the source. */

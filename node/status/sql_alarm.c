@@ -17,9 +17,9 @@ void sql_show_alarms(struct sql_call *call)
         char since[SQL_TIME_SIZE], until[SQL_TIME_SIZE];
         sql_time_text(a->since, since);
         sql_time_text(a->until, until);
-        TABLE_ROW(table, a->id, alarm_kind_text(a->kind), a->until ? "ended" : "open",
-                  a->acknowledged ? "yes" : "no", since, a->until ? until : nullptr, a->source,
-                  a->from, a->until ? a->to : nullptr, a->text);
+        TABLE_ROW(table, a->id, alarm_kind_text(a->kind), time_is_set(a->until) ? "ended" : "open",
+                  a->acknowledged ? "yes" : "no", since, time_is_set(a->until) ? until : nullptr,
+                  a->source, a->from, time_is_set(a->until) ? a->to : nullptr, a->text);
     }
     reply_rows(call->reply, table);
 }
@@ -62,7 +62,7 @@ static bool build_alarm(struct control *, const void *what, struct reply *, stru
 
 void sql_report_loss(struct sql_call *call)
 {
-    uint64_t now = env_wall(call->control->loop);
+    struct wall_time now = env_wall(call->control->loop);
     struct entry_alarm e = {.verb = ALARM_BEGIN,
                             .alarm = {.kind = ALARM_LOSS_ACCEPTED, .since = now, .until = now}};
     const char *risk = sql_take_string(call);

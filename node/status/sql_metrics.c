@@ -290,7 +290,7 @@ static void put_histogram(struct metric_rows *r, const struct latency *l, const 
     begin_sample(r, "histogram", "_bucket{%s%sle=\"+Inf\"}", label, comma);
     table_number(r->table, l->count);
     begin_sample(r, "histogram", "_sum{%s}", label);
-    table_printf(r->table, "%.9f", (double)l->sum / 1e9);
+    table_printf(r->table, "%.9f", duration_seconds(l->sum));
     begin_sample(r, "histogram", "_count{%s}", label);
     table_number(r->table, l->count);
 }

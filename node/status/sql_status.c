@@ -53,7 +53,7 @@ static void put_number_if(struct table *t, const char *name, bool known, uint64_
     }
 }
 
-static void put_time(struct table *t, const char *name, uint64_t wall)
+static void put_time(struct table *t, const char *name, struct wall_time wall)
 {
     char text[SQL_TIME_SIZE];
     sql_time_text(wall, text);
@@ -76,7 +76,7 @@ static void put_weakness(const struct status_facts *f, struct table *t)
 static void put_protection(const struct status_facts *f, struct table *t)
 {
     char reason[4096];
-    uint64_t since = 0;
+    struct wall_time since = {};
     bool is_protected = monitor_verdict(f->control->monitor, reason, sizeof reason, &since);
     TABLE_ROW(t, NAME(protected), is_protected ? "yes" : "no");
     TABLE_ROW(t, NAME(protected_but));
@@ -93,7 +93,7 @@ static void put_protection(const struct status_facts *f, struct table *t)
     struct proof_report proof = monitor_get_proof(f->control->monitor);
     TABLE_ROW(t, NAME(probe), proof.is_enabled ? "yes" : "no");
     if (proof.has_proof) {
-        TABLE_ROW(t, NAME(proof_age_seconds), proof.age_s);
+        TABLE_ROW(t, NAME(proof_age_seconds), duration_s(proof.age));
     } else {
         TABLE_ROW(t, NAME(proof_age_seconds), "");
     }
@@ -153,7 +153,7 @@ static void put_cluster(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(applied_index), f->state->index);
     TABLE_ROW(t, NAME(log_bytes_raw), cluster_log_bytes(cluster).raw);
     TABLE_ROW(t, NAME(log_bytes_stored), cluster_log_bytes(cluster).stored);
-    TABLE_ROW(t, NAME(log_writing), cluster_writing(cluster) / ENV_S); /* seconds */
+    TABLE_ROW(t, NAME(log_writing), duration_s(cluster_writing(cluster))); /* seconds */
 }
 
 /* Puts what can make this node stop working: a full disk, and certificates that expire. */
@@ -218,8 +218,8 @@ static void put_source(const struct status_facts *f, struct table *t)
     /* While the cluster catches up: bytes that the source has and the cluster lacks. */
     TABLE_ROW(t, NAME(source_lag), source->catching_up ? source->behind : 0);
     put_timeout(f, t);
-    uint64_t stalled = source->stalled / ENV_S, hanging = f->report.hanging_s;
-    TABLE_ROW(t, NAME(source_waits), stalled > hanging ? stalled : hanging); /* seconds */
+    struct duration stalled = duration_whole_s(source->stalled), hanging = f->report.hanging_for;
+    TABLE_ROW(t, NAME(source_waits), duration_s(time_max(stalled, hanging))); /* seconds */
 }
 
 /* ---- source changes ---- */
@@ -237,7 +237,7 @@ static void put_newest_source_change(const struct status_facts *f, struct table 
     TABLE_ROW(t, NAME(change_step), h ? SOURCE_CHANGE_STEP_NAMES[h->step] : "");
     TABLE_ROW(t, NAME(change_from), from);
     TABLE_ROW(t, NAME(change_to), to);
-    put_time(t, NAME(change_since), h ? h->since : 0);
+    put_time(t, NAME(change_since), h ? h->since : WALL_TIME_NONE);
 }
 
 static void put_durability(const struct status_facts *f, struct table *t)
@@ -275,7 +275,7 @@ static void put_outage(const struct outage *outage, struct table *t)
     enum remedy remedy = outage->seconds ? outage->remedy : REMEDY_NONE;
     TABLE_ROW(t, NAME(next_action), actions[remedy]);
     put_number_if(t, NAME(next_action_seconds), remedy != REMEDY_NONE,
-                  (outage->remedy_in_ms + 999) / 1000);
+                  duration_s(time_add(outage->remedy_in, MILLISECONDS(999))));
 }
 
 static void put_source_changes(const struct status_facts *f, struct table *t)
@@ -311,7 +311,9 @@ static void put_source_changes(const struct status_facts *f, struct table *t)
     TABLE_ROW(t, NAME(failover_reason));
     if (failover.is_flapping) {
         table_printf(t, "%s; failover in %llu s, " FAILOVER_FLAP_DELAY, failover.reason,
-                     (unsigned long long)(failover.outage.remedy_in_ms + 999) / 1000);
+                     (unsigned long long)duration_ms(
+                         time_add(failover.outage.remedy_in, MILLISECONDS(999))) /
+                         1000);
     } else {
         table_text(t, failover.reason);
     }
@@ -336,7 +338,7 @@ static void put_alarms(const struct status_facts *f, struct table *t)
     size_t n = store_damages(cluster_store(f->control->cluster), &damages);
     uint64_t open = 0; /* alarms that are still active, or not yet acknowledged */
     for (size_t i = 0; i < f->state->n_alarms; i++) {
-        open += !f->state->alarms[i].acknowledged || !f->state->alarms[i].until;
+        open += !f->state->alarms[i].acknowledged || !time_is_set(f->state->alarms[i].until);
     }
     LOCAL_BUF(text, VALUE_MAX);
     for (size_t i = 0; i < n; i++) {
@@ -358,9 +360,10 @@ static void put_ack_times(const struct source *source, struct table *t)
                   "two variables for each stage");
     for (size_t i = 0; i < STAGES; i++) {
         for (size_t k = 0; k < 2; k++) {
-            uint64_t ns = latency_quantile(source_latency(source, (enum source_stage)i),
-                                           percents[k] * 10);
-            TABLE_ROW(t, STATUS_NAMES[STATUS_ack_receive_us_p50 + 2 * i + k], (ns + 500) / 1000);
+            struct duration duration =
+                latency_quantile(source_latency(source, (enum source_stage)i), percents[k] * 10);
+            TABLE_ROW(t, STATUS_NAMES[STATUS_ack_receive_us_p50 + 2 * i + k],
+                      duration_us(time_add(duration, NANOSECONDS(500))));
         }
     }
 }
@@ -424,7 +427,7 @@ static void put_serving(const struct control *control, struct table *t)
     serve_each_replica(control->serve, count_replica, &replicas);
     TABLE_ROW(t, NAME(replicas), replicas);
     TABLE_ROW(t, NAME(loop_turn_seconds));
-    table_printf(t, "%.6f", (double)env_longest_turn(control->loop) / (double)ENV_S);
+    table_printf(t, "%.6f", duration_seconds(env_longest_turn(control->loop)));
     TABLE_ROW(t, NAME(logins_failed), atomic_load(&control->counters.logins_failed));
     TABLE_ROW(t, NAME(logins_delayed), atomic_load(&control->counters.logins_delayed));
 }
@@ -437,7 +440,7 @@ static void put_server_variables(const struct sql_call *call, struct table *t)
                                        "Com_select", "Com_update", "Key_read_requests",
                                        "Key_reads"};
     const struct control *control = call->control;
-    uint64_t now = env_wall(control->loop), started = control->started_wall;
+    struct wall_time now = env_wall(control->loop), started = control->started_wall;
     uint64_t questions = atomic_load(&control->counters.questions);
     const char *cipher = call->session->tls_cipher, *version = call->session->tls_version;
     TABLE_ROW(t, "Aborted_connects", atomic_load(&control->counters.logins_failed));
@@ -450,7 +453,7 @@ static void put_server_variables(const struct sql_call *call, struct table *t)
     TABLE_ROW(t, "Ssl_cipher", cipher ? cipher : "");
     TABLE_ROW(t, "Ssl_version", version ? version : "");
     TABLE_ROW(t, "Threads_connected", serve_sessions(control->serve));
-    TABLE_ROW(t, "Uptime", now > started ? (now - started) / 1000000 : 0);
+    TABLE_ROW(t, "Uptime", duration_s(time_diff_or_zero(now, started)));
 }
 
 struct table *sql_status_table(struct sql_call *call)

@@ -29,18 +29,18 @@
 /* longest log line; a writable pipe takes this much without blocking */
 constexpr int LOG_LINE_BYTES = 4096;
 
-static uint64_t clock_now(struct env *)
+static struct instant clock_now(struct env *)
 {
     struct timespec t;
     CHECK(clock_gettime(CLOCK_MONOTONIC, &t) == 0);
-    return (uint64_t)t.tv_sec * ENV_S + (uint64_t)t.tv_nsec;
+    return instant_from_ns((uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec);
 }
 
-static uint64_t clock_wall(struct env *)
+static struct wall_time clock_wall(struct env *)
 {
     struct timespec t;
     CHECK(clock_gettime(CLOCK_REALTIME, &t) == 0);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return wall_time_from_us((uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000);
 }
 
 static void random_bytes(struct env *, void *data, size_t n)
@@ -110,13 +110,13 @@ static void log_line(struct env *env, enum env_level level, const char *line)
 {
     static const char *const names[] = {"ERROR", "WARN ", "INFO ", "DEBUG"};
     char out[LOG_LINE_BYTES];
-    uint64_t wall = clock_wall(env);
-    time_t seconds = (time_t)(wall / 1000000);
+    struct wall_time wall = clock_wall(env);
+    time_t seconds = (time_t)(wall_time_s(wall));
     struct tm tm;
     gmtime_r(&seconds, &tm);
     int n = snprintf(out, sizeof out - 1, "%04d-%02d-%02dT%02d:%02d:%02d.%03uZ %s %s: %s",
                      tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec,
-                     (unsigned)(wall / 1000 % 1000), names[level], env->name, line);
+                     (unsigned)(wall_time_ms(wall) % 1000), names[level], env->name, line);
     size_t len = n < 0 ? 0 : (size_t)n;
     if (len > sizeof out - 2) {
         len = sizeof out - 2;
@@ -293,23 +293,20 @@ static void timer_handle_fired(uv_timer_t *handle)
     if (t->timer) {
         struct loop *l = loop_of(t->timer->env);
         const char *from = t->timer->from;
-        uint64_t began = loop_step(l);
+        struct instant began = loop_step(l);
         t->timer->fired(t->timer);
         loop_stepped(l, began, "a timer of", from);
     }
 }
 
-void timer_start(struct env_timer *timer, uint64_t delay_ns)
+void timer_start(struct env_timer *timer, struct duration delay)
 {
     struct loop *l = timer_loop(timer);
     struct timer_impl *t = timer->impl;
-    uint64_t now = env_now(timer->env);
-    if (delay_ns > UINT64_MAX / 2) {
-        /* so far in the future that it never fires, without an overflow */
-        delay_ns = UINT64_MAX / 2;
-    }
-    uint64_t due = (now + delay_ns + ENV_MS - 1) / ENV_MS;
-    uv_timer_start(&t->handle, timer_handle_fired, due - uv_now(&l->uv), 0);
+    /* The limit is so far in the future that the timer never fires, and the sum cannot overflow. */
+    struct instant due = env_after(timer->env, time_min(delay, duration_div(DURATION_MAX, 2)));
+    uint64_t due_ms = instant_ms(time_add(due, NANOSECONDS(999999)));
+    uv_timer_start(&t->handle, timer_handle_fired, due_ms - uv_now(&l->uv), 0);
 }
 
 void timer_stop(struct env_timer *timer)

@@ -1,10 +1,10 @@
 /* env_uv_connect.c: connects a stream to an address.
  *
  * Happy path: a path or a numeric address is used immediately. A name is resolved by libuv's
- * threads. Then its addresses are tried one after the other, each for CONNECT_MS, until one
+ * threads. Then its addresses are tried one after the other, each for CONNECT_TIME, until one
  * answers.
  *
- * If a name stops resolving, or takes longer than PATIENCE_MS, the address that last answered under
+ * If a name stops resolving, or takes longer than PATIENCE, the address that last answered under
  * it is tried. A resolver may be down, and container platforms drop the name of a dead server,
  * which would hide its death. A late answer is kept for the next connection.
  *
@@ -19,9 +19,9 @@
 #include <string.h>
 #include <sys/un.h>
 
-/* CONNECT_MS: time limit for each address */
-constexpr int CONNECT_MS = 10000;
-constexpr int PATIENCE_MS = 100;
+/* CONNECT_TIME: time limit for each address */
+constexpr struct duration CONNECT_TIME = MILLISECONDS(10000);
+constexpr struct duration PATIENCE = MILLISECONDS(100);
 constexpr int ADDR_TEXT_BYTES = 300;
 constexpr int KNOWN_HOSTS_MAX = 1024; /* more than all members and database servers */
 
@@ -171,7 +171,7 @@ void connect_done(struct link *link, int status)
 static void start_connect_limit(struct link *link)
 {
     uv_update_time(&link->loop->uv);
-    uv_timer_start(&link->timer, connect_timed_out, CONNECT_MS, 0);
+    uv_timer_start(&link->timer, connect_timed_out, duration_ms(CONNECT_TIME), 0);
 }
 
 static void try_next_address(struct env_stream *stream)
@@ -286,6 +286,6 @@ int connect_start(struct env_stream *stream, const struct env_addr *addr)
     }
     c->lookup = lookup;
     env_timer_open(&stream->loop->env, &lookup->patience, lookup_is_slow);
-    env_timer_start(&lookup->patience, PATIENCE_MS * ENV_MS);
+    env_timer_start(&lookup->patience, PATIENCE);
     return 0;
 }

@@ -39,13 +39,15 @@ struct loop_signal {
 
 /* Measures for how long the main env is busy at a time. */
 struct loop_turns {
-    uint64_t began; /* when this turn began; 0: nothing has run in it yet */
+    struct instant began; /* when this turn began; 0: nothing has run in it yet */
     /* minute: number of the current minute. longest: the longest turn of this minute and of the one
-     * before, in nanoseconds. */
-    uint64_t minute, longest[2];
+     * before. */
+    uint64_t minute;
+    struct duration longest[2];
     /* logged_at: time of the last log line about a step (one callback) that took too long.
      * unlogged: number of such steps since then. */
-    uint64_t logged_at, unlogged;
+    struct instant logged_at;
+    uint64_t unlogged;
 };
 
 /* An env with its thread. The parent makes it. After that, only its own thread changes it, unless a
@@ -99,9 +101,9 @@ void loop_later_cancel(struct loop *l, struct loop_later *later);
 
 /* env_uv_thread.c: loop_step before a callback of other code, and loop_stepped after it, measure
  * how long it takes; `began` is the result of loop_step. */
-uint64_t loop_step(struct loop *l);
-void loop_stepped(struct loop *l, uint64_t began, const char *what, const char *whose);
-uint64_t loop_longest_turn(struct env *env);
+struct instant loop_step(struct loop *l);
+void loop_stepped(struct loop *l, struct instant began, const char *what, const char *whose);
+struct duration loop_longest_turn(struct env *env);
 bool loop_usage(struct env *env, struct env_usage *usage);
 
 /* env_uv_thread.c */
@@ -122,7 +124,7 @@ void loop_end(struct loop *l);
 
 /* env_uv.c */
 void timer_open(struct env_timer *timer);
-void timer_start(struct env_timer *timer, uint64_t delay_ns);
+void timer_start(struct env_timer *timer, struct duration delay);
 void timer_stop(struct env_timer *timer);
 void timer_close(struct env_timer *timer);
 

@@ -21,7 +21,7 @@
 #include <sys/socket.h>
 
 /* CHUNKS_AT_ONCE: pieces in one write request */
-constexpr int LINGER_MS = 1000;
+constexpr struct duration LINGER_TIME = MILLISECONDS(1000);
 constexpr int CHUNKS_AT_ONCE = 32;
 
 struct chunk {
@@ -285,7 +285,7 @@ void link_linger(struct link *link)
         return;
     }
     uv_update_time(&link->loop->uv);
-    uv_timer_start(&link->timer, linger_timed_out, LINGER_MS, 0);
+    uv_timer_start(&link->timer, linger_timed_out, duration_ms(LINGER_TIME), 0);
     if (!link->writing) {
         all_written(link);
     }

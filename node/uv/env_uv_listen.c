@@ -29,12 +29,12 @@
 #include <unistd.h>
 
 /* LISTEN_MAX: sockets of one listener. BACKLOG: connections that the kernel keeps for us.
- * ACCEPTS_AT_ONCE: connections accepted in one turn of the loop. PAUSE_MS: length of the pause when
+ * ACCEPTS_AT_ONCE: connections accepted in one turn of the loop. PAUSE: length of the pause when
  * no descriptors are left. PATH_MODE: mode of a local socket's file. */
 constexpr int LISTEN_MAX = 8;
 constexpr int BACKLOG = 512;
 constexpr int ACCEPTS_AT_ONCE = 64;
-constexpr int PAUSE_MS = 100;
+constexpr struct duration PAUSE = MILLISECONDS(100);
 constexpr int PATH_MODE = 0660;
 
 struct listen_point {
@@ -132,12 +132,12 @@ static void resume_accepting(uv_timer_t *timer)
 
 static void pause_accepting(struct env_listener *l, int error)
 {
-    env_log(l->head.env, ENV_WARN, "cannot accept connections, pausing ms=%d why=\"%s\"", PAUSE_MS,
-            strerror(error));
+    env_log(l->head.env, ENV_WARN, "cannot accept connections, pausing ms=%d why=\"%s\"",
+            (int)duration_ms(PAUSE), strerror(error));
     for (size_t i = 0; i < l->n; i++) {
         uv_poll_stop(&l->points[i].poll);
     }
-    uv_timer_start(&l->pause, resume_accepting, PAUSE_MS, 0);
+    uv_timer_start(&l->pause, resume_accepting, duration_ms(PAUSE), 0);
 }
 
 static void accept_connections(uv_poll_t *poll, int status, int)

@@ -17,12 +17,12 @@
 #include <unistd.h>
 
 /* There are two ways to notice that a peer has disappeared. While no bytes are under way, it does
- * not answer keep-alive probes. Otherwise it does not confirm the bytes within UNCONFIRMED_MS. (A
+ * not answer keep-alive probes. Otherwise it does not confirm the bytes within UNCONFIRMED_TIME. (A
  * peer that is alive but does not read is not affected: it still answers the kernel's probes.) */
-constexpr int KEEPALIVE_IDLE_S = 30;
-constexpr int KEEPALIVE_INTERVAL_S = 10;
+constexpr struct duration KEEPALIVE_IDLE_TIME = SECONDS(30);
+constexpr struct duration KEEPALIVE_INTERVAL = SECONDS(10);
 constexpr int KEEPALIVE_PROBES = 3;
-constexpr int UNCONFIRMED_MS = 60000;
+constexpr struct duration UNCONFIRMED_TIME = MILLISECONDS(60000);
 
 void socket_tune(int fd)
 {
@@ -31,10 +31,10 @@ void socket_tune(int fd)
     } options[] = {
         {IPPROTO_TCP, TCP_NODELAY, 1},
         {SOL_SOCKET, SO_KEEPALIVE, 1},
-        {IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S},
-        {IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S},
+        {IPPROTO_TCP, TCP_KEEPIDLE, duration_s(KEEPALIVE_IDLE_TIME)},
+        {IPPROTO_TCP, TCP_KEEPINTVL, duration_s(KEEPALIVE_INTERVAL)},
         {IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES},
-        {IPPROTO_TCP, TCP_USER_TIMEOUT, UNCONFIRMED_MS},
+        {IPPROTO_TCP, TCP_USER_TIMEOUT, duration_ms(UNCONFIRMED_TIME)},
     };
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
         (void)setsockopt(fd, options[i].level, options[i].name, &options[i].value,
@@ -56,7 +56,7 @@ void stream_readable(struct env_stream *stream, const uint8_t *data, size_t n)
 {
     struct loop *l = stream->loop;
     const char *whose = stream->handler->name;
-    uint64_t began = loop_step(l);
+    struct instant began = loop_step(l);
     stream->handler->readable(stream->owner, data, n);
     loop_stepped(l, began, "data from", whose);
 }
@@ -66,7 +66,7 @@ void stream_drained(struct env_stream *stream)
     if (stream->want_drained) {
         struct loop *l = stream->loop;
         const char *whose = stream->handler->name;
-        uint64_t began = loop_step(l);
+        struct instant began = loop_step(l);
         stream->want_drained = false;
         stream->handler->drained(stream->owner);
         loop_stepped(l, began, "data for", whose);

@@ -35,7 +35,8 @@
 
 /* most calls of run_inbox in one turn, before the sockets are served again */
 constexpr int ROUNDS = 16;
-constexpr int TURN_NS = 50000; /* nanoseconds after which a turn does not call run_inbox again */
+/* after this time, a turn does not call run_inbox again */
+constexpr struct duration TURN_TIME = MICROSECONDS(50);
 /* added to the nice value of a background thread (env_background) */
 constexpr int BACKGROUND_NICE = 10;
 constexpr int NICE_MAX = 19;
@@ -46,45 +47,50 @@ static thread_local struct loop *current; /* the loop that this thread runs */
 
 /* The main env acknowledges the source's commits. So a commit may have to wait for everything that
  * this env does between two looks at its sockets. The status variable Holdfast_loop_turn_seconds
- * shows the longest such turn of the last minute or two. If a single step takes more than LONG_MS,
- * the log names it, at most once a second. A step can also be long because the machine had no
- * processor free for it. */
+ * shows the longest such turn of the last minute or two. If a single step takes more than
+ * LONG_TIME, the log names it, at most once a second. A step can also be long because the machine
+ * had no processor free for it. */
 
-constexpr int LONG_MS = 20;
+constexpr struct duration LONG_TIME = MILLISECONDS(20);
 
-uint64_t loop_step(struct loop *l)
+static struct instant loop_now(void)
 {
-    uint64_t now = l->parent ? 0 : uv_hrtime();
-    l->turns.began = l->turns.began ? l->turns.began : now;
+    return instant_from_ns(uv_hrtime());
+}
+
+struct instant loop_step(struct loop *l)
+{
+    struct instant now = l->parent ? INSTANT_NONE : loop_now();
+    l->turns.began = time_is_set(l->turns.began) ? l->turns.began : now;
     return now;
 }
 
-void loop_stepped(struct loop *l, uint64_t began, const char *what, const char *whose)
+void loop_stepped(struct loop *l, struct instant began, const char *what, const char *whose)
 {
     struct loop_turns *t = &l->turns;
-    uint64_t now = l->parent ? 0 : uv_hrtime();
-    if (now - began < LONG_MS * ENV_MS || l->stopped) {
+    struct instant now = l->parent ? INSTANT_NONE : loop_now();
+    if (time_lt(time_diff(now, began), LONG_TIME) || l->stopped) {
         /* the callback was short, or the node is ending and nobody waits for it */
         return;
     }
     t->unlogged++;
-    if (!t->logged_at || now - t->logged_at > ENV_S) {
+    if (!time_is_set(t->logged_at) || time_gt(time_diff(now, t->logged_at), SECONDS(1))) {
         env_log(
             &l->env, ENV_WARN,
             "event loop was busy ms=%llu with=\"%s %s\" long_steps=%llu why=\"commits had to wait\"",
-            (unsigned long long)((now - began) / ENV_MS), what, whose ? whose : "the event loop",
-            (unsigned long long)t->unlogged);
+            (unsigned long long)duration_ms(time_diff(now, began)), what,
+            whose ? whose : "the event loop", (unsigned long long)t->unlogged);
         t->logged_at = now;
         t->unlogged = 0;
     }
 }
 
-static void begin_minute(struct loop_turns *t, uint64_t now)
+static void begin_minute(struct loop_turns *t, struct instant now)
 {
-    uint64_t minute = now / (60 * ENV_S);
+    uint64_t minute = instant_ms(now) / 60000;
     if (minute != t->minute) {
-        t->longest[1] = minute == t->minute + 1 ? t->longest[0] : 0;
-        t->longest[0] = 0;
+        t->longest[1] = minute == t->minute + 1 ? t->longest[0] : DURATION_ZERO;
+        t->longest[0] = DURATION_ZERO;
         t->minute = minute;
     }
 }
@@ -93,20 +99,21 @@ static void begin_minute(struct loop_turns *t, uint64_t now)
 static void loop_turned(struct loop *l)
 {
     struct loop_turns *t = &l->turns;
-    if (t->began) {
-        uint64_t now = uv_hrtime(), turn = now - t->began;
+    if (time_is_set(t->began)) {
+        struct instant now = loop_now();
+        struct duration turn = time_diff(now, t->began);
         begin_minute(t, now);
-        t->longest[0] = turn > t->longest[0] ? turn : t->longest[0];
-        t->began = 0;
+        t->longest[0] = time_max(turn, t->longest[0]);
+        t->began = INSTANT_NONE;
     }
 }
 
-uint64_t loop_longest_turn(struct env *env)
+struct duration loop_longest_turn(struct env *env)
 {
     struct loop_turns *t = &loop_of(env)->turns;
     loop_check(loop_of(env));
-    begin_minute(t, uv_hrtime());
-    return t->longest[0] > t->longest[1] ? t->longest[0] : t->longest[1];
+    begin_minute(t, loop_now());
+    return time_max(t->longest[0], t->longest[1]);
 }
 
 bool loop_usage(struct env *env, struct env_usage *usage)
@@ -116,7 +123,7 @@ bool loop_usage(struct env *env, struct env_usage *usage)
     if (!file) {
         return false;
     }
-    int n = fscanf(file, "%" SCNu64 " %" SCNu64, &usage->running, &usage->waiting);
+    int n = fscanf(file, "%" SCNu64 " %" SCNu64, &usage->running.ns, &usage->waiting.ns);
     fclose(file);
     return n == 2;
 }
@@ -175,7 +182,7 @@ static bool run_inbox(struct loop *l)
     while (first) {
         struct env_msg *next = first->next; /* run() may free the message or post it again */
         const char *from = first->from;
-        uint64_t began = loop_step(l);
+        struct instant began = loop_step(l);
         first->run(first);
         loop_stepped(l, began, "a message from", from);
         first = next;
@@ -214,8 +221,9 @@ static void after_sockets(uv_check_t *after)
 static void before_sleep(uv_prepare_t *before)
 {
     struct loop *l = CONTAINER_OF(before, struct loop, before);
-    uint64_t began = uv_hrtime();
-    for (int i = 0; i < ROUNDS && run_inbox(l) && uv_hrtime() - began < TURN_NS; i++) {
+    struct instant began = loop_now();
+    for (int i = 0; i < ROUNDS && run_inbox(l) && time_lt(time_diff(loop_now(), began), TURN_TIME);
+         i++) {
     }
     loop_turned(l);
     /* A plain store would do on real processors, but qemu-user lets the next load pass it. */
@@ -234,7 +242,7 @@ static void run_later(uv_idle_t *idle)
     struct loop_later *later;
     while ((later = TAILQ_FIRST(&l->later)) && later->turn < turn) {
         loop_later_cancel(l, later);
-        uint64_t began = loop_step(l);
+        struct instant began = loop_step(l);
         later->run(later);
         loop_stepped(l, began, "a connection of", nullptr);
     }
@@ -419,7 +427,7 @@ void loop_background(struct env *child)
  * value from them, so a thread whose scheduling the operator has changed is left alone. */
 static void shorten_time_slice(struct env_msg *msg)
 {
-    constexpr int SLICE_NS = 300000;
+    constexpr struct duration SLICE_TIME = NANOSECONDS(300000);
     constexpr int RESET_ON_FORK = 1;
     struct { /* struct sched_attr, which glibc declares only since 2.41 */
         uint32_t size, policy;
@@ -427,8 +435,10 @@ static void shorten_time_slice(struct env_msg *msg)
         int32_t nice;
         uint32_t priority;
         uint64_t runtime, deadline, period;
-    } attr = {
-        .size = sizeof attr, .policy = SCHED_OTHER, .flags = RESET_ON_FORK, .runtime = SLICE_NS};
+    } attr = {.size = sizeof attr,
+              .policy = SCHED_OTHER,
+              .flags = RESET_ON_FORK,
+              .runtime = duration_ns(SLICE_TIME)};
     if (sched_getscheduler(0) == SCHED_OTHER && getpriority(PRIO_PROCESS, 0) == 0) {
         (void)syscall(SYS_sched_setattr, 0, &attr, 0);
     }

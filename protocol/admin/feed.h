@@ -10,13 +10,15 @@
 #ifndef HOLDFAST_PROTOCOL_ADMIN_FEED_H
 #define HOLDFAST_PROTOCOL_ADMIN_FEED_H
 
+#include "protocol/base/time.h"
 #include "protocol/wire/wire.h"
 
 #include <limits.h>
 
-constexpr int FEED_ORDER_MS = 500; /* between two orders, if nothing changes */
+/* between two orders, if nothing changes */
+constexpr struct duration FEED_ORDER_TIME = MILLISECONDS(500);
 /* after this time without a message, each side ends the connection */
-constexpr int FEED_SILENCE_MS = 3000;
+constexpr struct duration FEED_SILENCE = MILLISECONDS(3000);
 constexpr int FEED_PACKET_MAX = 1024; /* bytes */
 
 /* The cluster holds the server's present binlog up to here. */

@@ -19,6 +19,7 @@
 #define HOLDFAST_ENV_H
 
 #include "protocol/base/err.h"
+#include "protocol/base/time.h"
 
 #include <stddef.h>
 #include <stdint.h>
@@ -30,9 +31,6 @@ struct env_listener;
 struct env_file;
 struct buf;
 struct span;
-
-#define ENV_MS 1000000ull /* a millisecond in nanoseconds; ENV_S: a second */
-#define ENV_S 1000000000ull
 
 /* ---- messages between envs ---- */
 
@@ -119,22 +117,22 @@ constexpr int ENV_BLOCK = 4096; /* bytes */
 
 enum env_level { ENV_ERROR, ENV_WARN, ENV_INFO, ENV_DEBUG };
 
-/* The times for which a thread has run on a processor, and has waited for one, in ns. */
+/* The times for which a thread has run on a processor, and has waited for one. */
 struct env_usage {
-    uint64_t running, waiting;
+    struct duration running, waiting;
 };
 
 struct env_ops {
-    uint64_t (*now)(struct env *env);  /* monotonic, nanoseconds */
-    uint64_t (*wall)(struct env *env); /* microseconds since 1970 */
+    struct instant (*now)(struct env *env);
+    struct wall_time (*wall)(struct env *env);
     void (*random)(struct env *env, void *data, size_t n);
     void (*log)(struct env *env, enum env_level level, const char *line);
     /* Logs the line and ends the process (in the simulator: the node) with exit status 1. Never
      * returns. */
     void (*fatal)(struct env *env, const char *line);
 
-    /* the longest recent time, in ns, in which the env did not check its sockets; may be NULL */
-    uint64_t (*longest_turn)(struct env *env);
+    /* the longest recent time in which the env did not check its sockets; may be NULL */
+    struct duration (*longest_turn)(struct env *env);
     /* Fills in the usage of the env's thread. False: it is unknown. May be NULL. */
     bool (*usage)(struct env *env, struct env_usage *usage);
 
@@ -153,7 +151,7 @@ struct env_ops {
 
     void (*timer_open)(struct env_timer *timer);
     /* The timer fires once, after the delay. If it is running, it starts anew. */
-    void (*timer_start)(struct env_timer *timer, uint64_t delay_ns);
+    void (*timer_start)(struct env_timer *timer, struct duration delay);
     void (*timer_stop)(struct env_timer *timer);
     void (*timer_close)(struct env_timer *timer);
 
@@ -245,13 +243,22 @@ struct env {
 
 /* ---- functions that call the table ---- */
 
-static inline uint64_t env_now(struct env *env)
+static inline struct instant env_now(struct env *env)
 {
     return env->ops->now(env);
 }
-static inline uint64_t env_wall(struct env *env)
+static inline struct wall_time env_wall(struct env *env)
 {
     return env->ops->wall(env);
+}
+static inline struct duration env_since(struct env *env, struct instant earlier)
+{
+    return time_diff(env_now(env), earlier);
+}
+/* Returns the instant at which `delay` will have passed. */
+static inline struct instant env_after(struct env *env, struct duration delay)
+{
+    return time_add(env_now(env), delay);
 }
 static inline void env_random(struct env *env, void *data, size_t n)
 {
@@ -277,11 +284,11 @@ static inline void env_join(struct env *child)
 {
     child->ops->join(child);
 }
-/* The longest time, in nanoseconds, during which the env did not look at its sockets. Covers the
+/* The longest time during which the env did not look at its sockets. Covers the
  * last minute or two. 0: not measured. */
-static inline uint64_t env_longest_turn(struct env *env)
+static inline struct duration env_longest_turn(struct env *env)
 {
-    return env->ops->longest_turn ? env->ops->longest_turn(env) : 0;
+    return env->ops->longest_turn ? env->ops->longest_turn(env) : DURATION_ZERO;
 }
 static inline bool env_usage(struct env *env, struct env_usage *usage)
 {
@@ -312,9 +319,9 @@ static inline void env_timer_open_from(struct env *env, struct env_timer *timer,
     env->ops->timer_open(timer);
 }
 #define env_timer_open(env, timer, fired) env_timer_open_from(env, timer, fired, __func__)
-static inline void env_timer_start(struct env_timer *timer, uint64_t ns)
+static inline void env_timer_start(struct env_timer *timer, struct duration duration)
 {
-    timer->env->ops->timer_start(timer, ns);
+    timer->env->ops->timer_start(timer, duration);
 }
 static inline void env_timer_stop(struct env_timer *timer)
 {

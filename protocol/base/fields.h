@@ -12,6 +12,7 @@
 
 #include "protocol/base/buf.h"
 #include "protocol/base/cursor.h"
+#include "protocol/base/time.h"
 
 enum field_type {
     FIELD_u8 = 1, /* the value of each integer type is its number of bytes */
@@ -29,16 +30,21 @@ struct field {
     const char *name;
 };
 
-/* The size of a member. A narrower integer would be truncated before its value can be checked. */
-#define FIELD_SIZE(type, size) \
-    ((size) + 0 * sizeof(struct { \
-                  static_assert((type) > FIELD_u64 || (size) >= (type), \
-                                "the member is too narrow"); \
-                  char unused; \
-              }))
+/* The size of a member. A narrower integer would be truncated before its value can be checked. An
+ * instant means nothing to another process, and a duration would be stored without its unit. A
+ * wall-clock time is stored in microseconds. */
+#define FIELD_SIZE(type, member) \
+    (sizeof(member) + \
+     0 * sizeof(struct { \
+         static_assert((type) > FIELD_u64 || sizeof(member) >= (type), \
+                       "the member is too narrow"); \
+         static_assert(_Generic((member), struct duration: 0, struct instant: 0, default: 1), \
+                       "store a number with a unit"); \
+         char unused; \
+     }))
 #define FIELD(type, record, member) \
     {FIELD_##type, offsetof(record, member), \
-     FIELD_SIZE(FIELD_##type, sizeof((record *)nullptr)->member), #member}
+     FIELD_SIZE(FIELD_##type, ((record *)nullptr)->member), #member}
 /* Expands to an array of fields and its length: the last two arguments of the functions below. */
 #define FIELDS(list) list, sizeof list / sizeof *list
 

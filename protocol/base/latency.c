@@ -34,11 +34,11 @@ static uint64_t bucket_middle(size_t bucket)
     return ((uint64_t)(STEPS + bucket % STEPS) << shift) + (1ull << shift) / 2;
 }
 
-void latency_add(struct latency *l, uint64_t ns)
+void latency_add(struct latency *l, struct duration ns)
 {
     l->count++;
-    l->sum += ns;
-    l->buckets[bucket_of(ns)]++;
+    l->sum = time_add(l->sum, ns);
+    l->buckets[bucket_of(duration_ns(ns))]++;
 }
 
 uint64_t latency_below(const struct latency *l, unsigned power)
@@ -51,14 +51,14 @@ uint64_t latency_below(const struct latency *l, unsigned power)
     return n;
 }
 
-uint64_t latency_quantile(const struct latency *l, unsigned per_mille)
+struct duration latency_quantile(const struct latency *l, unsigned per_mille)
 {
     uint64_t wanted = (l->count * per_mille + 999) / 1000, seen = 0;
     for (size_t i = 0; i < LATENCY_BUCKETS && l->count; i++) {
         seen += l->buckets[i];
         if (seen >= wanted && seen) {
-            return bucket_middle(i);
+            return NANOSECONDS(bucket_middle(i));
         }
     }
-    return 0;
+    return DURATION_ZERO;
 }

@@ -8,19 +8,22 @@
 #ifndef HOLDFAST_BASE_LATENCY_H
 #define HOLDFAST_BASE_LATENCY_H
 
+#include "protocol/base/time.h"
+
 #include <stdint.h>
 
 constexpr int LATENCY_BUCKETS = 264;
 
 struct latency {
-    uint64_t count, sum; /* `sum` is in nanoseconds */
+    uint64_t count;
+    struct duration sum;
     uint64_t buckets[LATENCY_BUCKETS];
 };
 
-void latency_add(struct latency *latency, uint64_t ns);
-/* An estimate, in nanoseconds. Example: for per_mille = 990, 99 % of the durations were at most
- * that long. 0 if nothing was counted. */
-uint64_t latency_quantile(const struct latency *latency, unsigned per_mille);
+void latency_add(struct latency *latency, struct duration duration);
+/* An estimate. Example: for per_mille = 990, 99 % of the durations were at most that long. 0 if
+ * nothing was counted. */
+struct duration latency_quantile(const struct latency *latency, unsigned per_mille);
 /* The exact number of durations that were shorter than 2^power * 128 ns. */
 uint64_t latency_below(const struct latency *latency, unsigned power);
 

@@ -9,12 +9,12 @@ static size_t recent_size(const struct recent *r)
 }
 
 /* The value that would be at this place if the values were sorted. */
-static uint64_t recent_at_rank(const struct recent *r, size_t rank)
+static struct duration recent_at_rank(const struct recent *r, size_t rank)
 {
-    uint64_t sorted[RECENT_MAX] = {};
+    struct duration sorted[RECENT_MAX] = {};
     for (size_t i = 0; i < recent_size(r); i++) {
         size_t at = i;
-        for (; at && sorted[at - 1] > r->values[i]; at--) {
+        for (; at && time_gt(sorted[at - 1], r->values[i]); at--) {
             sorted[at] = sorted[at - 1];
         }
         sorted[at] = r->values[i];
@@ -22,22 +22,22 @@ static uint64_t recent_at_rank(const struct recent *r, size_t rank)
     return sorted[rank];
 }
 
-void recent_add(struct recent *r, uint64_t value)
+void recent_add(struct recent *r, struct duration value)
 {
     r->values[r->count++ % RECENT_MAX] = value;
 }
 
-uint64_t recent_last(const struct recent *r)
+struct duration recent_last(const struct recent *r)
 {
-    return r->count ? r->values[(r->count - 1) % RECENT_MAX] : 0;
+    return r->count ? r->values[(r->count - 1) % RECENT_MAX] : DURATION_ZERO;
 }
 
-uint64_t recent_least(const struct recent *r)
+struct duration recent_least(const struct recent *r)
 {
     return recent_at_rank(r, 0);
 }
 
-uint64_t recent_median(const struct recent *r)
+struct duration recent_median(const struct recent *r)
 {
     return recent_at_rank(r, r->count ? (recent_size(r) - 1) / 2 : 0);
 }

@@ -5,19 +5,21 @@
 #ifndef HOLDFAST_BASE_RECENT_H
 #define HOLDFAST_BASE_RECENT_H
 
+#include "protocol/base/time.h"
+
 #include <stdint.h>
 
 constexpr int RECENT_MAX = 5;
 
 struct recent {
-    uint64_t values[RECENT_MAX];
+    struct duration values[RECENT_MAX];
     uint64_t count; /* of all measurements so far */
 };
 
-void recent_add(struct recent *recent, uint64_t value);
+void recent_add(struct recent *recent, struct duration value);
 /* These return 0 if nothing was measured. */
-uint64_t recent_last(const struct recent *recent);
-uint64_t recent_least(const struct recent *recent);
-uint64_t recent_median(const struct recent *recent);
+struct duration recent_last(const struct recent *recent);
+struct duration recent_least(const struct recent *recent);
+struct duration recent_median(const struct recent *recent);
 
 #endif

@@ -8,13 +8,14 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_BARRIER_H
 #define HOLDFAST_PROTOCOL_POLICY_BARRIER_H
 
+#include "protocol/base/time.h"
 #include "protocol/admin/feed.h"
 #include "protocol/policy/server_state.h"
 
-/* After a barrier is armed, a probe has this many seconds to prove that it holds commits. Without
- * that proof, the leader reports the problem no_barrier. If semi-sync has released a commit without
- * an ACK in the meantime, the leader also records a loss window. */
-constexpr int BARRIER_PROOF_S = 15;
+/* After a barrier is armed, a probe has this time to prove that it holds commits. Without that
+ * proof, the leader reports the problem no_barrier. If semi-sync has released a commit without an
+ * ACK in the meantime, the leader also records a loss window. */
+constexpr struct duration BARRIER_PROOF_TIME = SECONDS(15);
 
 /* Records store these numbers. */
 enum barrier_state : uint8_t {

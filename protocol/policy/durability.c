@@ -28,11 +28,12 @@ enum standby decide_standby(const struct policy *policy, struct server_status st
 enum sync_reason decide_durability(const struct durability_facts *f)
 {
     /* for a new leader to connect to the source and reach a verdict */
-    constexpr int TAKEOVER_S = 5;
-    constexpr int MOVE_S = 20; /* for the candidates of a dead node to move to another one */
-    constexpr int GUARD_SILENT_S = 10;
-    constexpr int CHECKS_VALID_S = 120;
-    constexpr int CALM_S = 3;
+    constexpr struct duration TAKEOVER_TIME = SECONDS(5);
+    /* for the candidates of a dead node to move to another one */
+    constexpr struct duration MOVE_TIME = SECONDS(20);
+    constexpr struct duration GUARD_SILENT_TIME = SECONDS(10);
+    constexpr struct duration CHECKS_VALID_TIME = SECONDS(120);
+    constexpr struct duration CALM_TIME = SECONDS(3);
     bool is_relaxed = f->state == SYNC_RELAXED;
     if (!f->is_enabled) {
         return SYNCS_BY_SETTING;
@@ -49,7 +50,7 @@ enum sync_reason decide_durability(const struct durability_facts *f)
     if (!f->is_open || f->state == SYNC_UNRECOVERED) {
         return SYNCS_NOT_OPEN;
     }
-    if (!f->is_protected && !(is_relaxed && f->leading_s < TAKEOVER_S)) {
+    if (!f->is_protected && !(is_relaxed && time_lt(f->leading_for, TAKEOVER_TIME))) {
         return SYNCS_UNPROTECTED;
     }
     if (!f->holds_all_commits) {
@@ -61,14 +62,15 @@ enum sync_reason decide_durability(const struct durability_facts *f)
     if (f->is_outside_profile) {
         return SYNCS_OUTSIDE_PROFILE;
     }
-    if (f->standby < (is_relaxed && f->unready_s < MOVE_S ? STANDBY_INTERRUPTED : STANDBY_READY)) {
+    if (f->standby <
+        (is_relaxed && time_lt(f->unready_for, MOVE_TIME) ? STANDBY_INTERRUPTED : STANDBY_READY)) {
         return SYNCS_NO_CANDIDATE;
     }
-    if (f->unguarded_s >= GUARD_SILENT_S) {
+    if (time_ge(f->unguarded_for, GUARD_SILENT_TIME)) {
         return SYNCS_NO_GUARD;
     }
-    if (f->has_unknown_checks || f->unchecked_s >= CHECKS_VALID_S) {
+    if (f->has_unknown_checks || time_ge(f->unchecked_for, CHECKS_VALID_TIME)) {
         return SYNCS_UNCHECKED;
     }
-    return f->calm_s < CALM_S || !f->is_rechecked ? SYNCS_SETTLING : SYNCS_NOT_NEEDED;
+    return time_lt(f->calm_for, CALM_TIME) || !f->is_rechecked ? SYNCS_SETTLING : SYNCS_NOT_NEEDED;
 }

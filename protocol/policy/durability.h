@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 #define HOLDFAST_PROTOCOL_POLICY_DURABILITY_H
 
+#include "protocol/base/time.h"
 #include "protocol/policy/decisions.h"
 
 /* What a server's disk is known to hold. Only its gate reports a change.
@@ -60,10 +61,10 @@ struct durability_facts {
     bool fails_recovery_check;
     enum standby standby; /* of the best candidate */
     bool has_unknown_checks;
-    bool is_rechecked; /* all servers were checked within calm_s */
-    /* Seconds since: this node began to lead, a candidate was ready, the guard asked, the servers
+    bool is_rechecked; /* all servers were checked within calm_for */
+    /* The time since: this node began to lead, a candidate was ready, the guard asked, the servers
      * were checked, and a reason other than SYNCS_SETTLING applied. */
-    uint64_t leading_s, unready_s, unguarded_s, unchecked_s, calm_s;
+    struct duration leading_for, unready_for, unguarded_for, unchecked_for, calm_for;
 };
 
 enum sync_reason decide_durability(const struct durability_facts *facts);

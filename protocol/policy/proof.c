@@ -3,9 +3,10 @@
 
 #include <string.h>
 
-constexpr int DELAY_MIN_US = 5000;
-constexpr int DELAY_MAX_US = 50000;       /* in addition to one round trip */
-constexpr int ROUND_TRIP_MAX_US = 200000; /* a longer one is caused by overload, not by distance */
+constexpr struct duration DELAY_MIN = MICROSECONDS(5000);
+constexpr struct duration DELAY_MAX = MICROSECONDS(50000); /* in addition to one round trip */
+/* a longer one is caused by overload, not by distance */
+constexpr struct duration ROUND_TRIP_MAX = MICROSECONDS(200000);
 
 bool decide_probing(enum mode mode, const char *setting)
 {
@@ -15,9 +16,10 @@ bool decide_probing(enum mode mode, const char *setting)
 
 /* A source that is slow to log a commit is also slow to finish it. The round trip allows for
  * another replica that is farther from the source than the leader. */
-uint64_t decide_ack_delay_us(uint64_t round_trip_us, uint64_t logging_us, bool is_suspect)
+struct duration decide_ack_delay(struct duration round_trip_time, struct duration logging_time,
+                                 bool is_suspect)
 {
-    uint64_t delay = DELAY_MIN_US + logging_us;
-    uint64_t distance = round_trip_us < ROUND_TRIP_MAX_US ? round_trip_us : ROUND_TRIP_MAX_US;
-    return distance + (is_suspect || delay > DELAY_MAX_US ? DELAY_MAX_US : delay);
+    struct duration delay = time_add(DELAY_MIN, logging_time);
+    struct duration distance = time_min(round_trip_time, ROUND_TRIP_MAX);
+    return time_add(distance, is_suspect || time_gt(delay, DELAY_MAX) ? DELAY_MAX : delay);
 }

@@ -11,15 +11,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PAIR_COST (3 * ENV_S) /* of one check */
-#define ADDRESS_COST ENV_S
-#define ACCOUNT_COST (ENV_S / 2)
-#define DEBT_MAX (120 * ENV_S)      /* checks that are never refused must not add up without end */
-#define FAILURE_LASTS (600 * ENV_S) /* then the next try of a pair is a first one again */
-#define KNOWN_LASTS \
-    (30 * 86400 * ENV_S)   /* for so long, a known pair is preferred in a full table */
-#define TURN (20 * ENV_MS) /* one slow check per 20 ms; it takes about 2 ms */
-#define TURN_WAIT_MAX (3 * ENV_S)
+constexpr struct duration PAIR_COST = SECONDS(3); /* of one check */
+constexpr struct duration ADDRESS_COST = SECONDS(1);
+constexpr struct duration ACCOUNT_COST = MILLISECONDS(500);
+/* checks that are never refused must not add up without end */
+constexpr struct duration DEBT_MAX = SECONDS(120);
+/* then the next try of a pair is a first one again */
+constexpr struct duration FAILURE_LASTS = SECONDS(600);
+/* for so long, a known pair is preferred in a full table */
+constexpr struct duration KNOWN_LASTS = SECONDS(30 * 86400);
+/* one slow check per 20 ms; it takes about 2 ms */
+constexpr struct duration TURN = MILLISECONDS(20);
+constexpr struct duration TURN_WAIT_MAX = SECONDS(3);
 
 /* A key can be in WAYS places of its table. */
 constexpr int WAYS = 8;
@@ -30,13 +33,13 @@ constexpr int CHECKS_OF_A_LOGIN = 3;
 
 struct debtor {
     uint64_t key;
-    uint64_t until; /* when the debt will be paid */
-    bool is_known;  /* a pair that has logged in */
+    struct instant until; /* when the debt will be paid */
+    bool is_known;        /* a pair that has logged in */
 };
 
 struct throttle {
     struct debtor pairs[PAIRS], addresses[ADDRESSES], accounts[ACCOUNTS];
-    uint64_t next_turn;
+    struct instant next_turn;
 };
 
 struct throttle *throttle_new(void)
@@ -65,7 +68,7 @@ struct guesser guesser_of(const char *user, const char *address, enum guesser_tr
 
 static uint64_t worth_of(const struct debtor *d)
 {
-    return d->until + (d->is_known ? KNOWN_LASTS : 0);
+    return instant_ns(time_add(d->until, d->is_known ? KNOWN_LASTS : DURATION_ZERO));
 }
 
 /* Returns the entry of the key, or else the one that the key would replace. */
@@ -96,22 +99,22 @@ static struct debtor *take_pair(struct throttle *t, const struct guesser *g)
     return d;
 }
 
-static uint64_t debt_of(const struct debtor *d, uint64_t now)
+static struct duration debt_of(const struct debtor *d, struct instant now)
 {
-    return d->until > now ? d->until - now : 0;
+    return time_diff_or_zero(d->until, now);
 }
 
-static void add_debt(struct debtor *d, uint64_t key, uint64_t cost, uint64_t now)
+static void add_debt(struct debtor *d, uint64_t key, struct duration cost, struct instant now)
 {
-    uint64_t debt = debt_of(d, now) + cost;
+    struct duration debt = time_add(debt_of(d, now), cost);
     d->key = key;
-    d->until = now + (debt < DEBT_MAX ? debt : DEBT_MAX);
+    d->until = time_add(now, time_min(debt, DEBT_MAX));
 }
 
-static void remit_debt(struct debtor *d, uint64_t key, uint64_t cost, uint64_t now)
+static void remit_debt(struct debtor *d, uint64_t key, struct duration cost, struct instant now)
 {
     if (d->key == key) {
-        d->until = debt_of(d, now) > cost ? d->until - cost : now;
+        d->until = time_gt(debt_of(d, now), cost) ? time_sub(d->until, cost) : now;
     }
 }
 
@@ -120,25 +123,28 @@ static bool never_waits(const struct debtor *pair, const struct guesser *g)
     return g->trust == GUESSER_SERVER_AT_HOME || (g->trust == GUESSER_SERVER && pair->is_known);
 }
 
-bool throttle_admits(struct throttle *t, const struct guesser *g, uint64_t now)
+bool throttle_admits(struct throttle *t, const struct guesser *g, struct instant now)
 {
     struct debtor pair = find_pair(t, g);
-    bool is_first = !pair.until || now > pair.until + FAILURE_LASTS;
+    bool is_first = !time_is_set(pair.until) || time_gt(now, time_add(pair.until, FAILURE_LASTS));
     if (never_waits(&pair, g) || (is_first && g->trust != GUESSER_STRANGER)) {
         return true;
     }
-    bool pair_may = debt_of(&pair, now) + PAIR_COST <= THROTTLE_BURST * PAIR_COST;
+    bool pair_may = time_le(time_add(debt_of(&pair, now), PAIR_COST),
+                            duration_mul(PAIR_COST, THROTTLE_BURST));
     if (pair.is_known || !pair_may) {
         return pair_may;
     }
     uint64_t account_burst = THROTTLE_ACCOUNT_BURST + (is_first ? THROTTLE_FIRST_TRIES : 0);
-    return debt_of(find_place(t->addresses, ADDRESSES, g->address), now) + ADDRESS_COST <=
-               THROTTLE_BURST * ADDRESS_COST &&
-           debt_of(find_place(t->accounts, ACCOUNTS, g->account), now) + ACCOUNT_COST <=
-               account_burst * ACCOUNT_COST;
+    return time_le(time_add(debt_of(find_place(t->addresses, ADDRESSES, g->address), now),
+                            ADDRESS_COST),
+                   duration_mul(ADDRESS_COST, THROTTLE_BURST)) &&
+           time_le(
+               time_add(debt_of(find_place(t->accounts, ACCOUNTS, g->account), now), ACCOUNT_COST),
+               duration_mul(ACCOUNT_COST, account_burst));
 }
 
-void throttle_charge(struct throttle *t, struct guesser *g, uint64_t now)
+void throttle_charge(struct throttle *t, struct guesser *g, struct instant now)
 {
     struct debtor *pair = take_pair(t, g);
     add_debt(pair, g->pair, PAIR_COST, now);
@@ -150,29 +156,29 @@ void throttle_charge(struct throttle *t, struct guesser *g, uint64_t now)
     }
 }
 
-void throttle_passed(struct throttle *t, struct guesser *g, uint64_t now)
+void throttle_passed(struct throttle *t, struct guesser *g, struct instant now)
 {
     struct debtor *pair = take_pair(t, g);
     pair->is_known = true;
-    remit_debt(pair, g->pair, g->charges * PAIR_COST, now);
+    remit_debt(pair, g->pair, duration_mul(PAIR_COST, g->charges), now);
     remit_debt(find_place(t->addresses, ADDRESSES, g->address), g->address,
-               g->shared_charges * ADDRESS_COST, now);
+               duration_mul(ADDRESS_COST, g->shared_charges), now);
     remit_debt(find_place(t->accounts, ACCOUNTS, g->account), g->account,
-               g->shared_charges * ACCOUNT_COST, now);
+               duration_mul(ACCOUNT_COST, g->shared_charges), now);
     g->charges = g->shared_charges = 0;
 }
 
-uint64_t throttle_turn(struct throttle *t, const struct guesser *g, uint64_t now)
+struct duration throttle_turn(struct throttle *t, const struct guesser *g, struct instant now)
 {
     struct debtor pair = find_pair(t, g);
     if ((pair.is_known || g->trust != GUESSER_STRANGER) &&
-        debt_of(&pair, now) <= CHECKS_OF_A_LOGIN * PAIR_COST) {
-        return 0;
+        time_le(debt_of(&pair, now), duration_mul(PAIR_COST, CHECKS_OF_A_LOGIN))) {
+        return DURATION_ZERO;
     }
-    uint64_t wait = t->next_turn > now ? t->next_turn - now : 0;
-    if (wait > TURN_WAIT_MAX) {
-        return UINT64_MAX;
+    struct duration wait = time_diff_or_zero(t->next_turn, now);
+    if (time_gt(wait, TURN_WAIT_MAX)) {
+        return DURATION_MAX;
     }
-    t->next_turn = now + wait + TURN;
+    t->next_turn = time_add(time_add(now, wait), TURN);
     return wait;
 }

@@ -21,6 +21,8 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_THROTTLE_H
 #define HOLDFAST_PROTOCOL_POLICY_THROTTLE_H
 
+#include "protocol/base/time.h"
+
 #include <stdint.h>
 
 constexpr int THROTTLE_BURST = 20;         /* checks for one address, without a wait */
@@ -51,14 +53,14 @@ struct throttle;
 struct throttle *throttle_new(void); /* free it with mem_free */
 
 struct guesser guesser_of(const char *user, const char *address, enum guesser_trust trust);
-bool throttle_admits(struct throttle *t, const struct guesser *g, uint64_t now);
-void throttle_charge(struct throttle *t, struct guesser *g, uint64_t now);
-void throttle_passed(struct throttle *t, struct guesser *g, uint64_t now);
+bool throttle_admits(struct throttle *t, const struct guesser *g, struct instant now);
+void throttle_charge(struct throttle *t, struct guesser *g, struct instant now);
+void throttle_passed(struct throttle *t, struct guesser *g, struct instant now);
 
 /* Called before a client is asked to send the password itself instead of a hash. Checking that is
  * slow on purpose. So clients take turns, unless they are known or replicas, and have not failed
  * lately; otherwise many addresses could use up a thread's time. Returns for how long to delay the
  * request. UINT64_MAX: too many clients wait already. */
-uint64_t throttle_turn(struct throttle *t, const struct guesser *g, uint64_t now);
+struct duration throttle_turn(struct throttle *t, const struct guesser *g, struct instant now);
 
 #endif

@@ -4,10 +4,14 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mutation.h"
 
-constexpr int PROMPT_MS = 2000;       /* a small commit that takes longer is not prompt */
-constexpr int RECENT_MS = 4000;       /* longer than the interval of the probe */
-constexpr int OTHER_LEADER_MS = 7000; /* by then the link has tried a new connection */
-constexpr int CONFIRMED_MS = 3000; /* a leader acts only on what it has seen itself for this long */
+/* a small commit that takes longer is not prompt */
+constexpr struct duration PROMPT_TIME = MILLISECONDS(2000);
+/* longer than the interval of the probe */
+constexpr struct duration RECENT_TIME = MILLISECONDS(4000);
+/* by then the link has tried a new connection */
+constexpr struct duration OTHER_LEADER_TIME = MILLISECONDS(7000);
+/* a leader acts only on what it has seen itself for this long */
+constexpr struct duration CONFIRMED_TIME = MILLISECONDS(3000);
 
 const char *const CAUSE_NAMES[CAUSES] = {"", "ended", "silent", "volume", "path", "hung"};
 
@@ -51,8 +55,8 @@ static bool guard_measures(const struct observation *o)
 static struct decision find_volume_fault(const struct observation *o)
 {
     enum volume_health health = o->guard.health;
-    uint64_t quiet_ms = health >= VOLUME_FULL ? o->client_quiet_ms : o->quiet_ms;
-    if (quiet_ms < RECENT_MS && o->probe_ms < PROMPT_MS &&
+    struct duration quiet_for = health >= VOLUME_FULL ? o->client_quiet_for : o->quiet_for;
+    if (time_lt(quiet_for, RECENT_TIME) && time_lt(o->probe_time, PROMPT_TIME) &&
         (health != VOLUME_SLOW || o->is_steady)) {
         return found(CAUSE_NONE, nullptr);
     }
@@ -64,7 +68,7 @@ static struct decision find_volume_fault(const struct observation *o)
         d.needs_healthy_candidate = true;
         return d;
     }
-    bool fails = health > VOLUME_FULL || (o->cannot_write && o->probe_ms < PROMPT_MS) ||
+    bool fails = health > VOLUME_FULL || (o->cannot_write && time_lt(o->probe_time, PROMPT_TIME)) ||
                  (o->redo_hangs && !guard_measures(o) && !o->large_commit_may_last);
     return found(fails ? CAUSE_VOLUME : CAUSE_NONE, nullptr);
 }
@@ -80,7 +84,7 @@ static struct decision find_stall(const struct observation *o)
         return found(CAUSE_HUNG, "the source cannot be made writable");
     }
     bool is_overloaded = o->guard.health == VOLUME_OVERLOADED;
-    bool binlog_grows = guard_measures(o) && o->guard.binlog_quiet_ms < CONFIRMED_MS;
+    bool binlog_grows = guard_measures(o) && o->guard.binlog_quiet_ms < duration_ms(CONFIRMED_TIME);
     bool path_fails = o->commits_wait || o->link == LINK_BROKEN;
     if (is_overloaded) {
         return found(CAUSE_NONE, nullptr);
@@ -135,17 +139,17 @@ static struct decision find_cause(const struct observation *o)
 
 /* ---- the remedy ---- */
 
-static uint64_t time_until(const struct observation *o, uint64_t stalled_ms)
+static struct duration time_until(const struct observation *o, struct duration stalled_for)
 {
-    uint64_t to_limit = stalled_ms > o->stalled_ms ? stalled_ms - o->stalled_ms : 0;
-    uint64_t to_confirm = CONFIRMED_MS > o->confirmed_ms ? CONFIRMED_MS - o->confirmed_ms : 0;
-    return to_limit > to_confirm ? to_limit : to_confirm;
+    struct duration to_limit = time_diff_or_zero(stalled_for, o->stalled_for);
+    struct duration to_confirm = time_diff_or_zero(CONFIRMED_TIME, o->confirmed_for);
+    return time_max(to_limit, to_confirm);
 }
 
 /* Returns why another source would not help against this stall; NULL: it may. */
 static const char *find_stall_obstacle(const struct observation *o, const struct decision *d)
 {
-    if (!o->stall_limit_ms) {
+    if (!time_is_set(o->stall_limit)) {
         return "failover_stall is 0";
     }
     if (o->is_spent) {
@@ -170,7 +174,7 @@ static void choose_failover(const struct observation *o, struct decision *d)
     }
     if (d->cause < CAUSE_VOLUME) {
         d->remedy = REMEDY_FAILOVER;
-        d->in_ms = o->is_gone ? 0 : o->silence_left_ms + 1;
+        d->due_in = o->is_gone ? DURATION_ZERO : time_add(o->silence_left, MILLISECONDS(1));
         return;
     }
     d->awaits_guards = d->cause == CAUSE_PATH && o->link < LINK_DENIED && o->lacks_all_guards &&
@@ -178,21 +182,23 @@ static void choose_failover(const struct observation *o, struct decision *d)
     d->explanation = find_stall_obstacle(o, d);
     if (!d->explanation && o->has_candidate && !MUTATED(WATCHDOG)) {
         /* No client writes on a read-only source, so its load cannot cause flapping. */
-        uint64_t limit_ms = o->stall_limit_ms * (o->is_unwritable ? 1 : o->flap_factor);
-        uint64_t ms = time_until(o, limit_ms);
-        ms = o->guarded_ms < limit_ms && o->guarded_ms < o->stalled_ms ? limit_ms - o->guarded_ms
-                                                                       : ms;
+        struct duration limit = duration_mul(o->stall_limit, o->is_unwritable ? 1 : o->flap_factor);
+        struct duration duration = time_until(o, limit);
+        duration = time_lt(o->guarded_for, limit) && time_lt(o->guarded_for, o->stalled_for)
+                       ? time_sub(limit, o->guarded_for)
+                       : duration;
         d->remedy = REMEDY_FAILOVER;
-        d->in_ms = ms || d->is_known ? ms : CONFIRMED_MS;
+        d->due_in = time_is_set(duration) || d->is_known ? duration : CONFIRMED_TIME;
     }
 }
 
-static void hand_over(struct decision *d, uint64_t successor, uint64_t in_ms, const char *why)
+static void hand_over(struct decision *d, uint64_t successor, struct duration due_in,
+                      const char *why)
 {
     if (successor && !MUTATED(HAND_OVER)) {
         d->remedy = REMEDY_LEADER;
         d->successor = successor;
-        d->in_ms = in_ms;
+        d->due_in = due_in;
         d->explanation = why;
     }
 }
@@ -204,18 +210,19 @@ static void choose_leader(const struct observation *o, struct decision *d)
 {
     bool is_due = decision_is_failover(*d);
     bool is_overdue = d->cause >= CAUSE_VOLUME && o->is_automatic && !d->explanation &&
-                      !time_until(o, o->stall_limit_ms * o->flap_factor);
+                      !time_is_set(time_until(o, duration_mul(o->stall_limit, o->flap_factor)));
     uint64_t promoter = is_due || is_overdue || o->is_changing ? o->reaches_candidate
                                                                : o->reaches_both;
     if (o->is_blind && promoter) {
-        hand_over(d, promoter, 0, "it reaches a candidate, and this node does not");
+        hand_over(d, promoter, DURATION_ZERO, "it reaches a candidate, and this node does not");
     } else if (o->job_has_failed && is_due) {
-        hand_over(d, promoter, 0, "this node has failed to restore writes");
+        hand_over(d, promoter, DURATION_ZERO, "this node has failed to restore writes");
     } else if (d->cause == CAUSE_SILENT && !o->is_gone && !o->is_changing) {
-        hand_over(d, o->hears_source, 0, "it hears the source, and this node does not");
+        hand_over(d, o->hears_source, DURATION_ZERO, "it hears the source, and this node does not");
     } else if (d->cause == CAUSE_PATH && !o->is_changing &&
-               !(is_due && o->confirmed_ms >= OTHER_LEADER_MS + CONFIRMED_MS)) {
-        hand_over(d, o->reaches_source, time_until(o, OTHER_LEADER_MS),
+               !(is_due &&
+                 time_ge(o->confirmed_for, time_add(OTHER_LEADER_TIME, CONFIRMED_TIME)))) {
+        hand_over(d, o->reaches_source, time_until(o, OTHER_LEADER_TIME),
                   "commits wait, and it may have a better path to the source");
     }
 }
@@ -229,7 +236,8 @@ struct decision decide_remedy(const struct observation *o)
     CHECK((d.remedy == REMEDY_LEADER) == (d.successor != 0));
     if (decision_is_failover(d)) {
         CHECK(d.cause && d.is_known && o->is_automatic && !o->is_changing && !o->awaits_recovery);
-        CHECK(o->is_gone || (o->can_store && o->stalled_ms >= o->stall_limit_ms && !o->is_spent));
+        CHECK(o->is_gone ||
+              (o->can_store && time_ge(o->stalled_for, o->stall_limit) && !o->is_spent));
         CHECK(!d.needs_healthy_candidate || o->has_healthy_candidate);
     }
     return d;

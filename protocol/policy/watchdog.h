@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_WATCHDOG_H
 #define HOLDFAST_PROTOCOL_POLICY_WATCHDOG_H
 
+#include "protocol/base/time.h"
 #include "protocol/admin/feed.h"
 
 enum cause {
@@ -35,17 +36,17 @@ struct observation {
     bool can_store;       /* a majority can */
 
     /* Is the source there? */
-    bool is_gone;             /* for this node, and for a majority, while no voter reaches it */
-    bool has_ended;           /* its process has */
-    bool answers;             /* any voter, with any bytes */
-    uint64_t silence_left_ms; /* until this node takes it to be gone */
+    bool is_gone;                 /* for this node, and for a majority, while no voter reaches it */
+    bool has_ended;               /* its process has */
+    bool answers;                 /* any voter, with any bytes */
+    struct duration silence_left; /* until this node takes it to be gone */
 
     /* Does it commit? */
-    bool expects_commits;     /* they wait for the cluster, and go to a binlog */
-    bool has_new_commit;      /* one was acknowledged since the last observation */
-    uint64_t quiet_ms;        /* since the last such commit */
-    uint64_t client_quiet_ms; /* the same without the probes */
-    uint64_t probe_ms;        /* see struct proof_report */
+    bool expects_commits;             /* they wait for the cluster, and go to a binlog */
+    bool has_new_commit;              /* one was acknowledged since the last observation */
+    struct duration quiet_for;        /* since the last such commit */
+    struct duration client_quiet_for; /* the same without the probes */
+    struct duration probe_time;       /* see struct proof_report */
     bool is_steady; /* the last commits have come close together, or a probe has just returned */
 
     /* If not, why? */
@@ -64,16 +65,16 @@ struct observation {
 
     /* what earlier observations have shown, under any leader */
     enum cause last_cause;
-    uint64_t stalled_ms;   /* since a prompt commit, or a good reason why there was none */
-    uint64_t guarded_ms;   /* since a decision last had awaits_guards */
-    uint64_t confirmed_ms; /* for how long this leader has seen a stall without a break */
+    struct duration stalled_for;   /* since a prompt commit, or a good reason why there was none */
+    struct duration guarded_for;   /* since a decision last had awaits_guards */
+    struct duration confirmed_for; /* for how long this leader has seen a stall without a break */
 
     /* Would a failover help? */
     bool is_automatic;
-    uint64_t stall_limit_ms;   /* failover_stall; 0: never */
-    unsigned flap_factor;      /* how many times as long a failover waits, after recent ones */
-    bool is_spent;             /* a stalled source was replaced, and no commit has followed */
-    bool replaced_weak_source; /* one with a slow or full volume, within failover_pause */
+    struct duration stall_limit; /* failover_stall; 0: never */
+    unsigned flap_factor;        /* how many times as long a failover waits, after recent ones */
+    bool is_spent;               /* a stalled source was replaced, and no commit has followed */
+    bool replaced_weak_source;   /* one with a slow or full volume, within failover_pause */
     bool has_candidate, has_healthy_candidate; /* that this node reaches */
 
     /* Would another leader? Each id is that of a voter which has not been tried, or 0. */
@@ -92,9 +93,9 @@ struct decision {
     bool awaits_guards; /* nothing else is wrong, so this time does not count for a failover */
     const char *reason; /* completes "writes are down, because"; NULL: nothing says that they are */
 
-    enum remedy remedy; /* decide_failover still applies to REMEDY_FAILOVER */
-    uint64_t in_ms;     /* 0: it is due */
-    uint64_t successor; /* for REMEDY_LEADER */
+    enum remedy remedy;     /* decide_failover still applies to REMEDY_FAILOVER */
+    struct duration due_in; /* 0: it is due */
+    uint64_t successor;     /* for REMEDY_LEADER */
     bool needs_healthy_candidate;
     /* Why the leadership is transferred, or why a stalled source is not replaced. May be NULL. */
     const char *explanation;
@@ -104,7 +105,7 @@ struct decision decide_remedy(const struct observation *o);
 
 static inline bool decision_is_failover(struct decision d)
 {
-    return d.remedy == REMEDY_FAILOVER && !d.in_ms;
+    return d.remedy == REMEDY_FAILOVER && !time_is_set(d.due_in);
 }
 
 #define REASON_CHANGE "a source change is in progress"

@@ -40,13 +40,13 @@ int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint6
         raft_set_capacity_threshold(&core->raft, 0);
         /* otherwise each step formats text that nobody reads */
         core->raft.tracer = nullptr;
-        raft_set_heartbeat_timeout(&core->raft, HEARTBEAT_MS);
-        raft_set_election_timeout(&core->raft, ELECTION_MS);
+        raft_set_heartbeat_timeout(&core->raft, duration_ms(HEARTBEAT_TIME));
+        raft_set_election_timeout(&core->raft, duration_ms(ELECTION_TIME));
         raft_set_max_inflight_entries(&core->raft, CORE_WINDOW);
         raft_set_pre_vote(&core->raft, true);
-        raft_set_max_catch_up_round_duration(&core->raft, CATCH_UP_MS);
+        raft_set_max_catch_up_round_duration(&core->raft, duration_ms(CATCH_UP_TIME));
         raft_set_snapshot_threshold(&core->raft, UINT_MAX);
-        raft_set_install_snapshot_timeout(&core->raft, OFFER_MS);
+        raft_set_install_snapshot_timeout(&core->raft, duration_ms(OFFER_TIME));
     }
     return rv;
 }
@@ -59,7 +59,7 @@ void core_set_heartbeat(struct core *core, unsigned ms)
 /* Not raft_set_election_timeout, which draws a follower's random delay anew at each call. */
 void core_set_election_timeout(struct core *core, unsigned ms)
 {
-    core->raft.election_timeout = ms < ELECTION_MAX_MS ? ms : ELECTION_MAX_MS;
+    core->raft.election_timeout = ms < duration_ms(ELECTION_MAX) ? ms : duration_ms(ELECTION_MAX);
 }
 
 int core_bootstrap(struct core *core, const struct raft_configuration *configuration)

@@ -6,6 +6,8 @@
 #ifndef HOLDFAST_RAFT_CORE_H
 #define HOLDFAST_RAFT_CORE_H
 
+#include "protocol/base/time.h"
+
 #include <raft.h>
 
 #include <stdint.h>
@@ -22,17 +24,20 @@ constexpr int CORE_WINDOW = 1024;
 
 /* Time between two heartbeats of the leader, and between two ticks. A tick lets libraft check
  * its timers. */
-constexpr int HEARTBEAT_MS = 20;
-constexpr int CALM_MS = 300;      /* time between two heartbeats while there is nothing to commit */
-constexpr int CALM_TICK_MS = 100; /* time between two ticks while nothing is written to the log */
-/* CALM_MS and CALM_TICK_MS apply after this long without a new entry */
-constexpr int CALM_AFTER_MS = 2000;
+constexpr struct duration HEARTBEAT_TIME = MILLISECONDS(20);
+/* time between two heartbeats while there is nothing to commit */
+constexpr struct duration CALM_TIME = MILLISECONDS(300);
+/* time between two ticks while nothing is written to the log */
+constexpr struct duration CALM_TICK_TIME = MILLISECONDS(100);
+/* CALM_TIME and CALM_TICK_TIME apply after this long without a new entry */
+constexpr struct duration CALM_AFTER = MILLISECONDS(2000);
 /* the election timeout, if members are near and their disks are fast */
-constexpr int ELECTION_MS = 1000;
-constexpr int ELECTION_MAX_MS = 10000;
+constexpr struct duration ELECTION_TIME = SECONDS(1);
+constexpr struct duration ELECTION_MAX = MILLISECONDS(10000);
 /* libraft makes a standby a voter only if no round of its catching up takes longer than this */
-constexpr int CATCH_UP_MS = 20000;
-constexpr int OFFER_MS = 1000; /* least time between two offers of a snapshot to a member */
+constexpr struct duration CATCH_UP_TIME = MILLISECONDS(20000);
+/* least time between two offers of a snapshot to a member */
+constexpr struct duration OFFER_TIME = MILLISECONDS(1000);
 
 struct core *core_new(void);
 void core_free(struct core *core);
@@ -52,7 +57,7 @@ struct core *core_of(const struct raft_io *io);
 
 /* The time between two heartbeats while this node leads. */
 void core_set_heartbeat(struct core *core, unsigned ms);
-void core_set_election_timeout(struct core *core, unsigned ms); /* at most ELECTION_MAX_MS */
+void core_set_election_timeout(struct core *core, unsigned ms); /* at most ELECTION_MAX */
 
 /* ---- reading libraft's state ---- */
 

@@ -432,7 +432,7 @@ bool rio_start_election(struct rio *rio)
     if (MUTATED(WAKE)) {
         return true;
     }
-    rio->hastened_ms += 2u * ELECTION_MAX_MS;
+    rio->hastened_ms += 2u * duration_ms(ELECTION_MAX);
     rio->tick(&rio->io);
     rio_turned(rio);
     return true;
@@ -497,8 +497,8 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 static void rio_on_tick(struct env_timer *timer)
 {
     struct rio *rio = CONTAINER_OF(timer, struct rio, ticker);
-    bool calm = env_now(rio->loop) - rio->stored_at > CALM_AFTER_MS * ENV_MS;
-    env_timer_start(timer, calm ? CALM_TICK_MS * ENV_MS : rio->tick_ns);
+    bool calm = time_gt(env_since(rio->loop, rio->stored_at), CALM_AFTER);
+    env_timer_start(timer, calm ? CALM_TICK_TIME : rio->tick_period);
     bool follows = core_state(core_of(&rio->io)) == RAFT_FOLLOWER;
     if (!rio_is_installing(rio) && !rio_awaits_votes(rio) &&
         !(follows && (rio_writing(rio) || rio_may_not_lead(rio)))) {
@@ -516,10 +516,10 @@ static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
     rio->workaround.core = core_of(io);
     rio->workaround.log = rio;
     rio->workaround.term_at = rio_term_at;
-    rio->tick_ns = msecs * ENV_MS;
+    rio->tick_period = MILLISECONDS(msecs);
     /* ticks come often at first, because there may be an election */
     rio->stored_at = rio->speed.written_at = env_now(rio->loop);
-    env_timer_start(&rio->ticker, rio->tick_ns);
+    env_timer_start(&rio->ticker, rio->tick_period);
     return 0;
 }
 
@@ -572,7 +572,7 @@ void rio_extend(struct rio *rio, struct wal_record *records, size_t n)
 
 static raft_time io_time(struct raft_io *io)
 {
-    return env_now(rio_of(io)->loop) / ENV_MS + rio_of(io)->hastened_ms;
+    return instant_ms(env_now(rio_of(io)->loop)) + rio_of(io)->hastened_ms;
 }
 
 static int io_random(struct raft_io *io, int min, int max)
@@ -655,10 +655,10 @@ struct raft_io *rio_raft_io(struct rio *rio)
 /* clang-format off */
 #define GETTER(type, name, value) type name(const struct rio *rio) { return value; }
 GETTER(bool, rio_has_lost_leader, rio->leader_gone)
-GETTER(uint64_t, rio_heard, rio->heard)
+GETTER(struct instant, rio_heard, rio->heard)
 GETTER(const struct latency *, rio_writes, &rio->writes)
 GETTER(uint64_t, rio_handed_term, rio->handed_term)
-GETTER(uint64_t, rio_stored_at, rio->stored_at)
+GETTER(struct instant, rio_stored_at, rio->stored_at)
 GETTER(uint64_t, rio_last_index, rio->next_index - 1)
 GETTER(uint64_t, rio_term, rio->stored_ballot.term)
 GETTER(const struct wal_found *, rio_found, &rio->found)

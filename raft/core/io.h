@@ -116,8 +116,8 @@ bool rio_install(struct rio *rio, struct raft_message *m, const struct install *
 /* The leader is gone: begins the election now instead of after a timeout. False: not possible now,
  * for example because entries are being written, this node leads, or it is about to end. */
 bool rio_start_election(struct rio *rio);
-/* How long the voters need for their answers now, in ns. A candidate does not give up earlier. */
-void rio_set_vote_time(struct rio *rio, uint64_t ns);
+/* How long the voters need for their answers now. A candidate does not give up earlier. */
+void rio_set_vote_time(struct rio *rio, struct duration duration);
 /* From now on this node considers vote requests although it had a leader, until it hears from a
  * leader again. */
 void rio_leader_gone(struct rio *rio);
@@ -129,19 +129,19 @@ void rio_leave(struct rio *rio);
 void rio_hurry_transfer(struct rio *rio);
 /* The last term for which a leader has asked this node to take over; 0: none has. */
 uint64_t rio_handed_term(const struct rio *rio);
-/* How long a small write usually takes now, in ns; 0: not measured yet. */
-uint64_t rio_write_time(const struct rio *rio);
-/* How long the current write has taken so far, in ns; 0: nothing is being written. */
-uint64_t rio_write_age(const struct rio *rio);
-/* The total time of all large writes to the log, in ns. A disk that is always busy with small ones
- * is not saturated, because it would take more with each write. */
-uint64_t rio_backlog_time(const struct rio *rio);
+/* How long a small write usually takes now; 0: not measured yet. */
+struct duration rio_write_time(const struct rio *rio);
+/* How long the current write has taken so far; 0: nothing is being written. */
+struct duration rio_write_age(const struct rio *rio);
+/* The total time of all large writes to the log. A disk that is always busy with small ones is not
+ * saturated, because it would take more with each write. */
+struct duration rio_backlog_time(const struct rio *rio);
 const struct latency *rio_writes(const struct rio *rio); /* how long each write to the log took */
-/* when a leader was last heard, in ns of the loop's clock; 0: never */
-uint64_t rio_heard(const struct rio *rio);
+/* when a leader was last heard; 0: never */
+struct instant rio_heard(const struct rio *rio);
 
-/* when the last write to the log was done, in ns of the loop's clock */
-uint64_t rio_stored_at(const struct rio *rio);
+/* when the last write to the log was done */
+struct instant rio_stored_at(const struct rio *rio);
 
 /* While we lead and propose nothing more: tells the followers of the last commit now, not with the
  * next heartbeat. */

@@ -40,22 +40,24 @@ struct batch { /* the items that the wal env is writing now; there is only one b
     struct env_msg msg;
     struct item *items;
     struct end_marker marker; /* to be written after the items */
-    uint64_t began;
-    uint64_t took; /* on the wal env, ns */
+    struct instant began;
+    struct duration took; /* on the wal env */
     bool busy;
 };
 
 struct probe { /* a write that only measures the disk; there is only one at a time */
     struct env_msg msg;
-    uint64_t began, took;
+    struct instant began;
+    struct duration took;
     bool busy, failed;
 };
 
 struct disk_speed {
     struct recent samples;
-    uint64_t took, writes; /* sums since the last sample */
-    uint64_t sampled_at, written_at;
-    uint64_t backlog_time; /* see rio_backlog_time */
+    struct duration took;
+    uint64_t writes; /* sums since the last sample */
+    struct instant sampled_at, written_at;
+    struct duration backlog_time; /* see rio_backlog_time */
 };
 
 struct put { /* the snapshot that is being stored; there is only one at a time */
@@ -122,7 +124,8 @@ struct rio {
     struct store *store;
     struct vote *vote;
     struct ballot ballot, stored_ballot; /* as libraft has set it, and as it is on disk */
-    uint64_t ballot_set_at, ballot_stored_at, vote_time;
+    struct instant ballot_set_at, ballot_stored_at;
+    struct duration vote_time;
     struct unsent unsent[UNSENT_MAX];
     size_t n_unsent;
     struct wal *wal;
@@ -153,7 +156,7 @@ struct rio {
     struct put put;
     struct spare spare; /* used on the wal env */
     struct env_timer ticker;
-    uint64_t tick_ns;
+    struct duration tick_period;
     raft_io_tick_cb tick;
     raft_io_recv_cb recv;
     raft_io_close_cb closed;
@@ -164,8 +167,8 @@ struct rio {
     /* libraft's clock is ahead of the loop's by this many ms. We advance it to make libraft begin
      * an election early. The value only grows. */
     uint64_t hastened_ms;
-    uint64_t heard;
-    uint64_t stored_at; /* when the last write to the log was done */
+    struct instant heard;
+    struct instant stored_at; /* when the last write to the log was done */
     struct latency writes;
     bool leader_gone, leaving;
     /* The leader's request that this node take over the lead (TimeoutNow), kept until this node can
@@ -229,7 +232,7 @@ bool rio_awaits_votes(const struct rio *rio);
 void rio_ballot_stored(struct rio *rio, struct ballot ballot);
 
 /* io_speed.c */
-void rio_count_writes(struct rio *rio, uint64_t took, uint64_t writes);
+void rio_count_writes(struct rio *rio, struct duration took, uint64_t writes);
 void rio_probe_if_idle(struct rio *rio);
 
 /* io_write.c */

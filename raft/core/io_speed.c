@@ -1,7 +1,7 @@
 /* io_speed.c: measures how long this node's disk takes for a synchronous write.
  *
  * Happy path: the writes to the log are timed on the wal env, so that a busy loop does not look
- * like a slow disk. Their mean over SAMPLE_MS is one measurement. While nothing is written to the
+ * like a slow disk. Their mean over SAMPLE_TIME is one measurement. While nothing is written to the
  * log, one block is written to the file raft/probe each second instead. So a hung disk is detected
  * before a commit needs it.
  *
@@ -14,20 +14,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-constexpr int SAMPLE_MS = 500;
-constexpr int PROBE_MS = 1000;
+constexpr struct duration SAMPLE_TIME = MILLISECONDS(500);
+constexpr struct duration PROBE_TIME = SECONDS(1);
 
-void rio_count_writes(struct rio *rio, uint64_t took, uint64_t writes)
+void rio_count_writes(struct rio *rio, struct duration took, uint64_t writes)
 {
     struct disk_speed *s = &rio->speed;
     s->written_at = env_now(rio->loop);
-    s->took += took;
+    s->took = time_add(s->took, took);
     s->writes += writes;
-    s->backlog_time += writes > 1 ? took : 0;
-    if (s->writes && s->written_at - s->sampled_at >= SAMPLE_MS * ENV_MS) {
-        recent_add(&s->samples, s->took / s->writes);
+    s->backlog_time = time_add(s->backlog_time, writes > 1 ? took : DURATION_ZERO);
+    if (s->writes && time_ge(time_diff(s->written_at, s->sampled_at), SAMPLE_TIME)) {
+        recent_add(&s->samples, duration_div(s->took, s->writes));
         s->sampled_at = s->written_at;
-        s->took = s->writes = 0;
+        s->took = DURATION_ZERO;
+        s->writes = 0;
     }
 }
 
@@ -35,7 +36,7 @@ static void probe_finished(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, probe.msg);
     rio->probe.busy = false;
-    rio_count_writes(rio, rio->probe.failed ? 0 : rio->probe.took, !rio->probe.failed);
+    rio_count_writes(rio, rio->probe.failed ? DURATION_ZERO : rio->probe.took, !rio->probe.failed);
     if (rio->closing) {
         rio_finish_close(rio);
     }
@@ -53,9 +54,9 @@ static void probe_write(struct env_msg *msg)
     memset(block, 0, ENV_BLOCK);
     snprintf(path, sizeof path, "%s/probe", rio->dir);
     int rv = env_open(rio->wal_env, path, ENV_WRITE | ENV_CREATE | ENV_DURABLE, &file, &em);
-    uint64_t began = env_now(rio->wal_env);
+    struct instant began = env_now(rio->wal_env);
     rv = rv ? rv : env_pwrite(file, block, ENV_BLOCK, 0, &em);
-    rio->probe.took = env_now(rio->wal_env) - began;
+    rio->probe.took = env_since(rio->wal_env, began);
     env_close(file);
     free(block);
     if (rv && !rio->probe.failed) {
@@ -67,28 +68,29 @@ static void probe_write(struct env_msg *msg)
 
 void rio_probe_if_idle(struct rio *rio)
 {
-    uint64_t now = env_now(rio->loop);
-    if (!rio->probe.busy && !rio_writing(rio) && now - rio->speed.written_at >= PROBE_MS * ENV_MS) {
+    struct instant now = env_now(rio->loop);
+    if (!rio->probe.busy && !rio_writing(rio) &&
+        time_ge(time_diff(now, rio->speed.written_at), PROBE_TIME)) {
         rio->probe.busy = true;
         rio->probe.began = now;
         env_post_run(rio->wal_env, &rio->probe.msg, probe_write);
     }
 }
 
-uint64_t rio_write_time(const struct rio *rio)
+struct duration rio_write_time(const struct rio *rio)
 {
     return recent_median(&rio->speed.samples);
 }
 
-uint64_t rio_backlog_time(const struct rio *rio)
+struct duration rio_backlog_time(const struct rio *rio)
 {
     return rio->speed.backlog_time;
 }
 
-uint64_t rio_write_age(const struct rio *rio)
+struct duration rio_write_age(const struct rio *rio)
 {
     /* a batch waits behind a probe, so the probe is the older one */
-    return rio->probe.busy   ? env_now(rio->loop) - rio->probe.began
-           : rio->batch.busy ? env_now(rio->loop) - rio->batch.began
-                             : 0;
+    return rio->probe.busy   ? env_since(rio->loop, rio->probe.began)
+           : rio->batch.busy ? env_since(rio->loop, rio->batch.began)
+                             : DURATION_ZERO;
 }

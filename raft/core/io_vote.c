@@ -94,9 +94,9 @@ bool rio_hold_for_ballot(struct rio *rio, const struct raft_message *m)
     return true;
 }
 
-void rio_set_vote_time(struct rio *rio, uint64_t ns)
+void rio_set_vote_time(struct rio *rio, struct duration duration)
 {
-    rio->vote_time = ns;
+    rio->vote_time = duration;
 }
 
 /* Disks that have just become slow are not in `vote_time` yet. So the voters also get twice as long
@@ -109,16 +109,17 @@ bool rio_awaits_votes(const struct rio *rio)
 {
     const struct core *core = core_of(&rio->io);
     if (core_state(core) != RAFT_CANDIDATE) {
-        return !core_leads(core) && rio->heard < rio->ballot_set_at &&
+        return !core_leads(core) && time_lt(rio->heard, rio->ballot_set_at) &&
                (!ballots_equal(rio->ballot, rio->stored_ballot) ||
-                env_now(rio->loop) - rio->ballot_stored_at < rio->vote_time);
+                time_lt(env_since(rio->loop, rio->ballot_stored_at), rio->vote_time));
     }
     if (!ballots_equal(rio->ballot, rio->stored_ballot)) {
         return true;
     }
-    uint64_t own = rio->ballot_stored_at - rio->ballot_set_at, most = ELECTION_MAX_MS * ENV_MS / 2;
-    uint64_t wait = rio->vote_time + (2 * own < most ? 2 * own : most);
-    return env_now(rio->loop) - rio->ballot_stored_at < wait;
+    struct duration own = time_diff(rio->ballot_stored_at, rio->ballot_set_at),
+                    most = duration_div(ELECTION_MAX, 2);
+    struct duration wait = time_add(rio->vote_time, time_min(duration_mul(own, 2), most));
+    return time_lt(env_since(rio->loop, rio->ballot_stored_at), wait);
 }
 
 void rio_ballot_stored(struct rio *rio, struct ballot ballot)

@@ -111,7 +111,7 @@ static void rio_on_batch_written(struct env_msg *msg)
     rio->batch.busy = false;
     rio->batch.items = nullptr;
     rio->stored_at = env_now(rio->loop);
-    latency_add(&rio->writes, rio->stored_at - rio->batch.began);
+    latency_add(&rio->writes, time_diff(rio->stored_at, rio->batch.began));
     rio_count_writes(rio, rio->batch.took, rio_count_as_writes(item));
     while (item) {
         struct item *next = item->next;
@@ -135,9 +135,9 @@ static void rio_on_batch_written(struct env_msg *msg)
 static void rio_write_batch(struct env_msg *msg)
 {
     struct rio *rio = CONTAINER_OF(msg, struct rio, batch.msg);
-    uint64_t began = env_now(rio->wal_env);
+    struct instant began = env_now(rio->wal_env);
     rio_write_items(rio, rio->batch.items);
-    rio->batch.took = env_now(rio->wal_env) - began;
+    rio->batch.took = env_since(rio->wal_env, began);
     rio_tend_spares(rio);
     struct end_marker marker = rio->batch.marker;
     env_post_run(rio->loop, msg, rio_on_batch_written);

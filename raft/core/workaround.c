@@ -14,7 +14,7 @@
 
 /* While this node fetches the files of a leader's snapshot, that leader hears at most one
  * refusal of an append in this time. */
-constexpr int REFUSE_MS = 500;
+constexpr struct duration REFUSE_TIME = MILLISECONDS(500);
 
 /* Puts our term into the refusal of a pre-vote whose term is older. libraft repeats the candidate's
  * own term there, so the candidate would never learn the newer one.
@@ -54,7 +54,7 @@ static void workaround_cut_before_change(const struct workaround *g, struct raft
 /* While this node fetches the files of a leader's snapshot, refusing an append would only make the
  * leader offer the same snapshot again. So the leader gets an answer without the refusal, as a sign
  * of life. But if its offer has become useless, this node needs a new one, and the leader's libraft
- * makes one only after a refusal. So one refusal in REFUSE_MS is passed on. */
+ * makes one only after a refusal. So one refusal in REFUSE_TIME is passed on. */
 static void workaround_refuse_seldom(struct workaround *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
@@ -63,7 +63,7 @@ static void workaround_refuse_seldom(struct workaround *g, struct raft_message *
     if (!result->rejected || m->server_id != g->fetch_leader || result->term != g->fetch_term) {
         return;
     }
-    if (now >= g->refused_at + REFUSE_MS && !MUTATED(OFFER_AGAIN)) {
+    if (now >= g->refused_at + duration_ms(REFUSE_TIME) && !MUTATED(OFFER_AGAIN)) {
         g->refused_at = now;
     } else {
         result->rejected = 0;

@@ -37,31 +37,35 @@
 #include <string.h>
 
 constexpr int WINDOW = 24; /* max pieces that are requested at a time */
-constexpr int TICK_MS = 50;
-constexpr int TIMEOUT_S = 20; /* after this long, a piece is requested again in any case */
+constexpr struct duration TICK_TIME = MILLISECONDS(50);
+/* after this long, a piece is requested again in any case */
+constexpr struct duration TIMEOUT_TIME = SECONDS(20);
 /* Files that an earlier fetch left are deleted this long after the start, if no fetch has begun
  * by then. */
-constexpr int LEFTOVER_S = 300;
-constexpr int AVOID_MS = 500; /* a member that failed to send a piece is not asked for this long */
+constexpr struct duration LEFTOVER_TIME = SECONDS(300);
+/* a member that failed to send a piece is not asked for this long */
+constexpr struct duration AVOID_TIME = MILLISECONDS(500);
 /* after this long without progress, pieces are requested again, or a newer offer is taken */
-constexpr int STALL_S = 5;
+constexpr struct duration STALL_TIME = SECONDS(5);
 /* a manifest of this age is replaced by a newer one when a file is complete */
-constexpr int RENEW_S = 10;
+constexpr struct duration RENEW_TIME = SECONDS(10);
 /* If this node has less than this fraction of its newest file, it fetches the whole file. That
  * is less work than writing the rest a second time, when it is appended. */
 constexpr int KEEP_DIVISOR = 8;
-constexpr int RATE_MEASURE_MS = 300;        /* measure the rate over at least this time */
+/* measure the rate over at least this time */
+constexpr struct duration RATE_MEASURE_TIME = MILLISECONDS(300);
 constexpr int RATE_MEASURE_BYTES = 8 << 20; /* measure the rate over at least this many bytes */
 /* A longer gap between two pieces counts as this much: a member that does not answer says
  * nothing about the rate. */
-constexpr int RATE_GAP_MS = 100;
+constexpr struct duration RATE_GAP = MILLISECONDS(100);
 /* a measured rate is valid for 10x the time it took to measure */
 constexpr int RATE_VALID_FACTOR = 10;
-constexpr int RATE_VALID_MAX_S = 10; /* a measured rate is never valid for longer than this */
+/* a measured rate is never valid for longer than this */
+constexpr struct duration RATE_VALID_MAX = SECONDS(10);
 /* the most pieces that are read or sent for other members at a time; further requests are
  * ignored */
 constexpr int ANSWERS_MAX = 64;
-constexpr int ANSWER_RETRY_MS = 2;
+constexpr struct duration ANSWER_RETRY_TIME = MILLISECONDS(2);
 
 enum phase {
     PHASE_IDLE,
@@ -86,14 +90,16 @@ struct offer {
 /* A request for a piece of the manifest or of a file. */
 struct piece_request {
     uint64_t ticket; /* 0: the request has to be sent, or sent again */
-    uint64_t peer, until;
+    uint64_t peer;
+    struct instant until;
     uint64_t offset;
     uint32_t n;
     struct fetch_piece *piece; /* NULL: the piece has not come yet */
 };
 
 struct avoided_peer { /* a member that is not asked for a while */
-    uint64_t id, until;
+    uint64_t id;
+    struct instant until;
 };
 
 /* a piece that another member has requested; it waits until the connection has room for it */
@@ -136,17 +142,21 @@ struct fetch {
     unsigned next_peer;  /* position of the next member to ask, in the list of reachable ones */
     unsigned wrong_sums; /* how often the current file was fetched with a wrong checksum */
     struct avoided_peer avoided[FETCH_PEERS];
-    /* The automatic speed limit. It is computed from `bytes` that came in `measured` ns, and is
-     * valid until the time `until`. */
+    /* The automatic speed limit. It is computed from `bytes` that came in `measured`, and is valid
+     * until the time `until`. */
     struct {
         uint64_t rate; /* the limit in bytes per second; 0: the speed is being measured */
-        uint64_t measured_at, measured, bytes, until;
+        struct instant measured_at;
+        struct duration measured;
+        uint64_t bytes;
+        struct instant until;
     } pace;
     /* bytes that the rate allows to request now, and when that was computed */
-    uint64_t allowance, allowed_at;
+    uint64_t allowance;
+    struct instant allowed_at;
     /* when a piece last came, or when we last held back requests on purpose */
-    uint64_t progress_at;
-    uint64_t arrived_at; /* when a piece last came, or a file was begun */
+    struct instant progress_at;
+    struct instant arrived_at; /* when a piece last came, or a file was begun */
     struct fetch_trend trend;
     bool is_indexed; /* the pieces that are being written also go to `index` */
     /* bytes fetched so far; bytes in total; bytes in the files before this one */
@@ -260,7 +270,7 @@ static void fetch_forgive_peers(struct fetch *f)
 static bool fetch_is_avoided(const struct fetch *f, uint64_t id)
 {
     for (size_t i = 0; i < FETCH_PEERS; i++) {
-        if (f->avoided[i].id == id && env_now(f->loop) < f->avoided[i].until) {
+        if (f->avoided[i].id == id && time_lt(env_now(f->loop), f->avoided[i].until)) {
             return true;
         }
     }
@@ -275,9 +285,9 @@ static void fetch_avoid_peer(struct fetch *f, uint64_t id)
             place = &f->avoided[i];
             break;
         }
-        place = f->avoided[i].until < place->until ? &f->avoided[i] : place;
+        place = time_lt(f->avoided[i].until, place->until) ? &f->avoided[i] : place;
     }
-    *place = (struct avoided_peer){.id = id, .until = env_now(f->loop) + AVOID_MS * ENV_MS};
+    *place = (struct avoided_peer){.id = id, .until = env_after(f->loop, AVOID_TIME)};
 }
 
 /* Chooses the member to ask next; 0: none now. A manifest comes from the leader that offered it.
@@ -304,7 +314,8 @@ static uint64_t fetch_choose_peer(struct fetch *f)
  * the source takes all that it can get. */
 static void fetch_measure_rate(struct fetch *f, size_t n)
 {
-    uint64_t now = env_now(f->loop), gap = now - f->pace.measured_at;
+    struct instant now = env_now(f->loop);
+    struct duration gap = time_diff(now, f->pace.measured_at);
     f->pace.measured_at = now;
     if (f->pace.rate || n < MESSAGE_PIECE_MAX) {
         /* Do not measure while a rate is valid. Do not count short pieces (small files, ends of
@@ -312,46 +323,51 @@ static void fetch_measure_rate(struct fetch *f, size_t n)
         return;
     }
     if (f->pace.bytes) { /* the wait for the first piece says nothing about the rate */
-        f->pace.measured += gap < RATE_GAP_MS * ENV_MS ? gap : RATE_GAP_MS * ENV_MS;
+        f->pace.measured = time_add(f->pace.measured, time_min(gap, RATE_GAP));
     }
     f->pace.bytes += n;
-    if (f->pace.measured >= RATE_MEASURE_MS * ENV_MS && f->pace.bytes >= RATE_MEASURE_BYTES) {
-        f->pace.rate = f->pace.bytes * ENV_S / f->pace.measured / 5 * 4;
-        f->pace.until = now + (f->pace.measured < RATE_VALID_MAX_S * ENV_S / RATE_VALID_FACTOR
-                                   ? RATE_VALID_FACTOR * f->pace.measured
-                                   : RATE_VALID_MAX_S * ENV_S);
+    if (time_ge(f->pace.measured, RATE_MEASURE_TIME) && f->pace.bytes >= RATE_MEASURE_BYTES) {
+        f->pace.rate = duration_ratio(SECONDS(f->pace.bytes), f->pace.measured) / 5 * 4;
+        f->pace.until =
+            time_add(now, time_lt(f->pace.measured, duration_div(RATE_VALID_MAX, RATE_VALID_FACTOR))
+                              ? duration_mul(f->pace.measured, RATE_VALID_FACTOR)
+                              : RATE_VALID_MAX);
         f->allowance = 0;
         f->allowed_at = now;
     }
 }
 
 /* Bytes per second: what the operator has set, or the measured rate; 0: no limit. */
-static uint64_t fetch_rate_limit(struct fetch *f, uint64_t now)
+static uint64_t fetch_rate_limit(struct fetch *f, struct instant now)
 {
     uint64_t rate = setting_number(f->target ? f->target : f->handler->state(f->owner),
                                    SETTING_ID_fetch_rate);
-    if (f->pace.rate && now >= f->pace.until) {
-        f->pace.rate = f->pace.measured = f->pace.bytes = 0;
+    if (f->pace.rate && time_ge(now, f->pace.until)) {
+        f->pace.rate = f->pace.bytes = 0;
+        f->pace.measured = DURATION_ZERO;
     }
     return rate ? rate : fetch_trend_gains_little(&f->trend, now) ? 0 : f->pace.rate;
 }
 
 static bool fetch_rate_allows(struct fetch *f, uint32_t n)
 {
-    uint64_t now = env_now(f->loop), rate = fetch_rate_limit(f, now);
+    struct instant now = env_now(f->loop);
+    uint64_t rate = fetch_rate_limit(f, now);
     if (!rate) {
         return true;
     }
-    uint64_t passed = now - f->allowed_at < ENV_S ? now - f->allowed_at : ENV_S;
-    f->allowance += passed * rate / ENV_S;
+    struct duration passed = time_min(time_diff(now, f->allowed_at), SECONDS(1));
+    f->allowance += duration_s(duration_mul(passed, rate));
     f->allowance = f->allowance < rate + MESSAGE_PIECE_MAX ? f->allowance
                                                            : rate + MESSAGE_PIECE_MAX;
     f->allowed_at = now;
     if (f->allowance < n) {
         /* We wait because of our own rate limit. That counts as progress, as long as the requested
          * pieces come in the time that they need at this rate. */
-        bool comes = now - f->arrived_at <
-                     STALL_S * ENV_S + WINDOW * (uint64_t)MESSAGE_PIECE_MAX * ENV_S / rate;
+        bool comes =
+            time_lt(time_diff(now, f->arrived_at),
+                    time_add(STALL_TIME,
+                             duration_div(SECONDS(WINDOW * (uint64_t)MESSAGE_PIECE_MAX), rate)));
         f->progress_at = comes ? now : f->progress_at;
         return false;
     }
@@ -380,18 +396,18 @@ static bool fetch_send_request(struct fetch *f, struct piece_request *s)
     }
     s->ticket = q.ticket;
     s->peer = peer;
-    s->until = env_now(f->loop) + TIMEOUT_S * ENV_S;
+    s->until = env_after(f->loop, TIMEOUT_TIME);
     return true;
 }
 
-/* Has a request to be sent again? Yes, if neither its piece nor any other has come for STALL_S. On
- * a slow connection other pieces still come, so the request has time until TIMEOUT_S have
+/* Has a request to be sent again? Yes, if neither its piece nor any other has come for STALL_TIME.
+ * On a slow connection other pieces still come, so the request has time until TIMEOUT_TIME have
  * passed. */
 static bool fetch_is_overdue(const struct fetch *f, const struct piece_request *s)
 {
-    uint64_t now = env_now(f->loop), asked = s->until - TIMEOUT_S * ENV_S;
-    return now >= s->until ||
-           now - (asked > f->progress_at ? asked : f->progress_at) > STALL_S * ENV_S;
+    struct instant now = env_now(f->loop), asked = time_sub(s->until, TIMEOUT_TIME);
+    return time_ge(now, s->until) ||
+           time_gt(time_diff(now, time_max(asked, f->progress_at)), STALL_TIME);
 }
 
 static uint64_t fetch_missing(const struct fetch *f)
@@ -700,7 +716,7 @@ static void fetch_continue(struct fetch *f)
 {
     if (f->phase == PHASE_MANIFEST || f->phase == PHASE_FILE) {
         bool deaf = f->phase == PHASE_MANIFEST && f->newest.leader != f->offer.leader;
-        bool stalls = env_now(f->loop) - f->progress_at > STALL_S * ENV_S;
+        bool stalls = time_gt(env_since(f->loop, f->progress_at), STALL_TIME);
         if (!fetch_switch_offer(f, f->gone || deaf || stalls)) {
             fetch_request_more(f);
             fetch_pass_on_pieces(f);
@@ -714,7 +730,7 @@ static bool fetch_switch_from_whole(struct fetch *f)
 {
     return fetch_switch_offer(f, f->newest.m.install_snapshot.term !=
                                          f->offer.m.install_snapshot.term ||
-                                     env_now(f->loop) - f->progress_at > STALL_S * ENV_S);
+                                     time_gt(env_since(f->loop, f->progress_at), STALL_TIME));
 }
 
 static void fetch_report_whole(struct fetch *f)
@@ -739,10 +755,10 @@ static void fetch_on_tick(struct env_timer *timer)
 {
     struct fetch *f = CONTAINER_OF(timer, struct fetch, tick);
     if (f->phase == PHASE_IDLE) {
-        fetch_drop_files(f); /* no fetch has needed the files in fetch/ for LEFTOVER_S seconds */
+        fetch_drop_files(f); /* no fetch has needed the files in fetch/ for LEFTOVER_TIME */
         return;
     }
-    env_timer_start(timer, TICK_MS * ENV_MS);
+    env_timer_start(timer, TICK_TIME);
     if (f->phase == PHASE_TAKEN) { /* storage is putting the files in place */
         return;
     }
@@ -805,7 +821,7 @@ static void fetch_on_finished(struct fetch *f, bool right)
     if (f->is_indexed) {
         fetch_index_end(f->index, f->file.newest ? f->target->boundary : f->file.size);
     }
-    bool is_old = env_now(f->loop) - f->trend.manifest_at > RENEW_S * ENV_S;
+    bool is_old = time_gt(env_since(f->loop, f->trend.manifest_at), RENEW_TIME);
     if (f->file.newest && f->is_indexed) {
         f->phase = PHASE_INDEX;
     } else if (!fetch_switch_offer(f, is_old && !f->file.newest)) {
@@ -859,7 +875,7 @@ static void fetch_send_answers(struct env_timer *retry)
     }
     f->answers_tail = at;
     if (f->answers) {
-        env_timer_start(retry, ANSWER_RETRY_MS * ENV_MS);
+        env_timer_start(retry, ANSWER_RETRY_TIME);
     }
 }
 
@@ -959,7 +975,7 @@ void fetch_offered(struct fetch *f, uint64_t leader, struct raft_message *m, uin
     if (f->phase == PHASE_IDLE) {
         f->allowed_at = env_now(f->loop);
         fetch_begin_manifest(f);
-        env_timer_start(&f->tick, TICK_MS * ENV_MS);
+        env_timer_start(&f->tick, TICK_TIME);
     } else if (f->phase == PHASE_WHOLE) {
         (void)fetch_switch_from_whole(f);
     } else {
@@ -1091,7 +1107,7 @@ struct fetch *fetch_open(struct env *loop, const char *data_dir,
         env_log(loop, ENV_WARN, "raft: %s", em.text);
     }
     if (rv != E_NOTFOUND) {
-        env_timer_start(&f->tick, LEFTOVER_S * ENV_S);
+        env_timer_start(&f->tick, LEFTOVER_TIME);
     }
     return f;
 }

@@ -9,9 +9,9 @@
 
 /* A struct of zeros has seen nothing yet. */
 struct fetch_trend {
-    uint64_t first_piece_at, piece_at;
+    struct instant first_piece_at, piece_at;
     uint64_t received; /* bytes */
-    uint64_t first_manifest_at, manifest_at;
+    struct instant first_manifest_at, manifest_at;
     uint64_t written; /* bytes by which the binlog has grown from the first manifest to the last */
     struct {
         uint64_t era, size;
@@ -19,13 +19,15 @@ struct fetch_trend {
     } end; /* the newest file in the last manifest */
 };
 
-void fetch_trend_add_manifest(struct fetch_trend *t, uint64_t now, const struct state *manifest);
-void fetch_trend_add_piece(struct fetch_trend *t, uint64_t now, size_t n);
+void fetch_trend_add_manifest(struct fetch_trend *t, struct instant now,
+                              const struct state *manifest);
+void fetch_trend_add_piece(struct fetch_trend *t, struct instant now, size_t n);
 
 /* Does the source write more than three quarters of what this node fetches? */
-bool fetch_trend_gains_little(const struct fetch_trend *t, uint64_t now);
+bool fetch_trend_gains_little(const struct fetch_trend *t, struct instant now);
 /* The time until `missing` bytes and all that is written meanwhile are here. 0: unknown.
  * UINT32_MAX: the source writes faster than this node fetches. */
-uint32_t fetch_trend_seconds_left(const struct fetch_trend *t, uint64_t now, uint64_t missing);
+uint32_t fetch_trend_seconds_left(const struct fetch_trend *t, struct instant now,
+                                  uint64_t missing);
 
 #endif

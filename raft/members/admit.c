@@ -23,8 +23,10 @@
     "node %" PRIu64 " was empty and has formed a new cluster alone, but it is a member of cluster %s (says node %" PRIu64 "): empty its data directory, put join = instead of initial_cluster into its configuration, and on any other member run: holdfast member replace %" PRIu64
 /* clang-format on */
 
-constexpr int CLAIM_S = 10;   /* a node that has asked to join counts as present for this long */
-constexpr int REMEMBER_S = 5; /* time between two writes of how far the other members' logs reach */
+/* a node that has asked to join counts as present for this long */
+constexpr struct duration CLAIM_TIME = SECONDS(10);
+/* time between two writes of how far the other members' logs reach */
+constexpr struct duration REMEMBER_TIME = SECONDS(5);
 
 /* A request to join from an empty node. The operator has planned a new data directory for the
  * member with this id. */
@@ -33,7 +35,7 @@ struct member_claim {
     /* The number that the cluster had reserved for the new data directory when the node asked
      * (member_plan.counter). If another number is reserved by now, this request is invalid. */
     uint64_t counter;
-    uint64_t at;
+    struct instant at;
 };
 
 struct admission {
@@ -151,7 +153,7 @@ static void admit_remember_again(struct env_timer *timer)
     struct cluster *c = CONTAINER_OF(timer, struct admission, remember)->cluster;
     if (!c->closing) {
         cluster_remember_logs(c);
-        env_timer_start(timer, REMEMBER_S * ENV_S);
+        env_timer_start(timer, REMEMBER_TIME);
     }
 }
 
@@ -284,7 +286,7 @@ static const struct member_claim *admit_find_claim(const struct cluster *c, uint
 {
     for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
         if (c->admission->claims[i].id == id &&
-            env_now(c->loop) - c->admission->claims[i].at < CLAIM_S * ENV_S) {
+            time_lt(env_since(c->loop, c->admission->claims[i].at), CLAIM_TIME)) {
             return &c->admission->claims[i];
         }
     }
@@ -405,7 +407,7 @@ void cluster_admit_open(struct cluster *c)
     c->admission = MEM_NEW(struct admission, .cluster = c);
     env_timer_open(c->loop, &c->admission->remember, admit_remember_again);
     if (rio_known_logs(c->rio)) {
-        env_timer_start(&c->admission->remember, REMEMBER_S * ENV_S);
+        env_timer_start(&c->admission->remember, REMEMBER_TIME);
     }
 }
 

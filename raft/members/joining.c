@@ -15,9 +15,10 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int ASK_MS = 300; /* time between two requests to join, until the node is accepted */
+/* time between two requests to join, until the node is accepted */
+constexpr struct duration ASK_TIME = MILLISECONDS(300);
 /* time between two requests of an accepted node that has no log yet */
-constexpr int ASK_AGAIN_MS = 3000;
+constexpr struct duration ASK_AGAIN_TIME = MILLISECONDS(3000);
 
 struct joining {
     struct cluster *cluster;
@@ -111,7 +112,7 @@ void cluster_join_begin(struct cluster *c)
         .loop = c->loop,
         .tls = c->joining->tls,
         .request = {.level = c->level, .id = c->id, .incarnation = formation_incarnation(f)},
-        .pause_ms = f->phase == FORMATION_JOINED ? ASK_AGAIN_MS : ASK_MS};
+        .pause = f->phase == FORMATION_JOINED ? ASK_AGAIN_TIME : ASK_TIME};
     snprintf(o.request.cluster, sizeof o.request.cluster, "%s", f->cluster);
     for (size_t i = 0; i < f->n && f->phase == FORMATION_JOINED; i++) {
         if (f->members[i].id != c->id) {

@@ -29,7 +29,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-constexpr int LOOK_MS = 100; /* time between two checks whether the next step of a plan can begin */
+/* time between two checks whether the next step of a plan can begin */
+constexpr struct duration LOOK_TIME = MILLISECONDS(100);
 
 struct members {
     struct cluster *cluster;
@@ -300,7 +301,7 @@ void cluster_members_wake(struct cluster *c)
         c->members->looks = true;
         c->members->look_index = c->members->look_index ? c->members->look_index
                                                         : core_last(c->core);
-        env_timer_start(&c->members->timer, LOOK_MS * ENV_MS);
+        env_timer_start(&c->members->timer, LOOK_TIME);
     }
 }
 

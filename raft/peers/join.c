@@ -12,8 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int ATTEMPT_S = 2; /* time limit for one attempt */
-constexpr int LOG_S = 60; /* min time before the same reason for a failed attempt is logged again */
+constexpr struct duration ATTEMPT_TIME = SECONDS(2); /* time limit for one attempt */
+/* min time before the same reason for a failed attempt is logged again */
+constexpr struct duration LOG_TIME = SECONDS(60);
 constexpr int INPUT_MAX = 64 << 10;
 constexpr int WIRE_MAX = 1 << 20;
 
@@ -33,26 +34,26 @@ struct join {
     struct message_join_answer answer;
     struct { /* for each address: checksum of the last reason, and when it was logged */
         uint32_t sum;
-        uint64_t at;
+        struct instant at;
     } said[JOIN_ADDRESSES_MAX];
 };
 
 static void join_log_reason(struct join *j, const char *what)
 {
-    uint64_t now = env_now(j->options.loop);
+    struct instant now = env_now(j->options.loop);
     uint32_t sum = crc32c_of(0, what, strlen(what));
-    if (j->said[j->next].sum != sum || now - j->said[j->next].at > LOG_S * ENV_S) {
+    if (j->said[j->next].sum != sum || time_gt(time_diff(now, j->said[j->next].at), LOG_TIME)) {
         j->said[j->next].sum = sum;
         j->said[j->next].at = now;
         env_log(j->options.loop, ENV_INFO, "join: %s: %s", j->addresses[j->next], what);
     }
 }
 
-static void join_end_attempt(struct join *j, unsigned pause_ms)
+static void join_end_attempt(struct join *j, struct duration pause)
 {
     if (!j->over) {
         j->over = true;
-        env_timer_start(&j->timer, pause_ms * ENV_MS);
+        env_timer_start(&j->timer, pause);
     }
 }
 
@@ -60,7 +61,7 @@ static void join_fail_attempt(struct join *j, const char *why)
 {
     if (!j->over) {
         join_log_reason(j, why);
-        join_end_attempt(j, j->options.pause_ms);
+        join_end_attempt(j, j->options.pause);
     }
 }
 
@@ -149,7 +150,7 @@ static void join_take_answer(struct join *j)
             join_log_reason(j, j->answer.text);
         }
         j->another_knows = join_learn_members(j) && j->answer.verdict == JOIN_WAIT;
-        join_end_attempt(j, 0);
+        join_end_attempt(j, DURATION_ZERO);
     }
 }
 
@@ -226,7 +227,7 @@ static void join_begin_attempt(struct join *j)
     struct errmsg em;
     j->over = false;
     j->next = (j->next + 1) % j->n;
-    env_timer_start(&j->timer, ATTEMPT_S * ENV_S);
+    env_timer_start(&j->timer, ATTEMPT_TIME);
     int rv = env_addr_parse(j->addresses[j->next], 0, &j->addr, &em);
     rv = rv ? rv : env_connect(j->options.loop, &j->addr, &stream_handler, j, &j->stream);
     if (rv) {
@@ -245,7 +246,7 @@ static void join_on_timer(struct env_timer *timer)
     if (j->has_answer) {
         j->has_answer = false;
         struct message_join_answer answer = j->answer;
-        env_timer_start(&j->timer, j->another_knows ? 0 : j->options.pause_ms * ENV_MS);
+        env_timer_start(&j->timer, j->another_knows ? DURATION_ZERO : j->options.pause);
         j->answered(j->owner, &answer);
         return;
     }
@@ -265,7 +266,7 @@ struct join *join_open(const struct join_options *o, join_answered *answered, vo
     j->next = j->n - 1;
     env_timer_open(o->loop, &j->timer, join_on_timer);
     j->options.tls = o->tls ? tls_ctx_ref(o->tls) : nullptr;
-    env_timer_start(&j->timer, 0);
+    env_timer_start(&j->timer, DURATION_ZERO);
     return j;
 }
 

@@ -23,7 +23,7 @@ struct join_options {
     struct message_join request;
     const char *addresses[JOIN_ADDRESSES_MAX]; /* host:port; copied */
     size_t n;
-    unsigned pause_ms; /* pause between two attempts to join */
+    struct duration pause; /* pause between two attempts to join */
 };
 
 /* Called on the loop env with each answer. It may call join_close. */

@@ -8,11 +8,11 @@
  * one answer, and counts as a connection without a hello meanwhile.
  *
  * Failure modes: a connection ends with a reason. The reason is kept for `status`, and logged when
- * it is new. An outgoing connection is abandoned if a step of its setup takes CONNECT_S. An
- * incoming connection must send a hello within HELLO_S, or NEIGHBOUR_S if it comes from a member's
- * address. Only STRANGERS_MAX connections may be without a hello; one more closes the oldest one of
- * the address that has the most. Connections from members' addresses are counted separately, so
- * that strangers cannot keep a member out. */
+ * it is new. An outgoing connection is abandoned if a step of its setup takes CONNECT_TIME. An
+ * incoming connection must send a hello within HELLO_TIME, or NEIGHBOUR_TIME if it comes from a
+ * member's address. Only STRANGERS_MAX connections may be without a hello; one more closes the
+ * oldest one of the address that has the most. Connections from members' addresses are counted
+ * separately, so that strangers cannot keep a member out. */
 #include "raft/peers/peers.h"
 
 #include "protocol/base/check.h"
@@ -23,24 +23,28 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int CONNECT_S = 1; /* time limit for each round trip until an outgoing connection is up */
-constexpr int HELLO_S = 1;   /* time limit for the hello on a connection from an unknown address */
+/* time limit for each round trip until an outgoing connection is up */
+constexpr struct duration CONNECT_TIME = SECONDS(1);
+/* time limit for the hello on a connection from an unknown address */
+constexpr struct duration HELLO_TIME = SECONDS(1);
 /* time limit for the hello on a connection from a member's address */
-constexpr int NEIGHBOUR_S = 5;
-constexpr int HOLDER_S = 10; /* time limit for the answer to the holder of a token */
-constexpr int SILENCE_S = 3; /* time limit for the answer to a report */
+constexpr struct duration NEIGHBOUR_TIME = SECONDS(5);
+/* time limit for the answer to the holder of a token */
+constexpr struct duration HOLDER_TIME = SECONDS(10);
+constexpr struct duration SILENCE = SECONDS(3); /* time limit for the answer to a report */
 /* Max incoming connections that have not said hello yet. Those from members' addresses and
  * those from other addresses are counted separately. */
 constexpr int STRANGERS_MAX = 32;
 /* at most one connection from a non-member is logged in this time */
-constexpr int STRANGER_LOG_S = 10;
+constexpr struct duration STRANGER_LOG_TIME = SECONDS(10);
 /* pause after the first failure to connect; doubles with each further one */
-constexpr int PAUSE_MIN_MS = 20;
-constexpr int PAUSE_MAX_MS = 500; /* longest pause between two attempts to connect */
+constexpr struct duration PAUSE_MIN = MILLISECONDS(20);
+/* longest pause between two attempts to connect */
+constexpr struct duration PAUSE_MAX = MILLISECONDS(500);
 constexpr int INPUT_MAX = MESSAGE_HEAD + MESSAGE_MAX + (64 << 10);
 constexpr int OUTPUT_MAX = 64 << 20;
 /* while a frame takes longer to arrive, the owner is told so this often */
-constexpr int LONG_FRAME_MS = 200;
+constexpr struct duration LONG_FRAME_TIME = MILLISECONDS(200);
 constexpr int BUSY_BYTES = 256 << 10; /* behind this much data, a report measures the queue */
 
 struct conn {
@@ -58,10 +62,12 @@ struct conn {
     struct guesser guesser; /* if it has named a token */
     uint64_t ticket;        /* number of the request of a token's holder; 0: there is none */
     /* Outgoing: the reports that were sent and answered. One at a time is timed: number `timed`. */
-    uint64_t reports, answers, timed, timed_at;
-    uint64_t bytes;   /* sent since the last report */
-    uint64_t told_at; /* when the incomplete frame began, or the owner last heard of it; 0: none */
-    bool was_busy;    /* much was sent just before the report that is timed */
+    uint64_t reports, answers, timed;
+    struct instant timed_at;
+    uint64_t bytes; /* sent since the last report */
+    /* when the incomplete frame began, or the owner last heard of it; 0: none */
+    struct instant told_at;
+    bool was_busy; /* much was sent just before the report that is timed */
 };
 
 struct peer {
@@ -73,9 +79,9 @@ struct peer {
     struct env_timer again;
     unsigned failures; /* failed attempts to connect, in a row */
     char trouble[ERRMSG_MAX];
-    uint64_t logged_at;
+    struct instant logged_at;
     struct recent round_trips;
-    uint64_t queue_time; /* see peers_queue_time */
+    struct duration queue_time; /* see peers_queue_time */
 };
 
 struct peers {
@@ -93,8 +99,8 @@ struct peers {
     struct conn *dead;
     struct env_msg free_msg;
     bool closing;
-    uint64_t ticket;      /* the newest one of struct conn */
-    uint64_t stranger_at; /* when a connection from a non-member was last logged */
+    uint64_t ticket;            /* the newest one of struct conn */
+    struct instant stranger_at; /* when a connection from a non-member was last logged */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -177,7 +183,7 @@ static void peer_note_trouble(struct peer *peer, const char *why)
     struct env *loop = peer->peers->loop;
     bool news = strcmp(peer->trouble, why) != 0;
     snprintf(peer->trouble, sizeof peer->trouble, "%s", why);
-    if (news || env_now(loop) - peer->logged_at > 60 * ENV_S) {
+    if (news || time_gt(env_since(loop, peer->logged_at), SECONDS(60))) {
         char address[300];
         env_addr_format(&peer->addr, address, sizeof address);
         peer->logged_at = env_now(loop);
@@ -189,13 +195,14 @@ static void peer_note_trouble(struct peer *peer, const char *why)
 static void peer_retry_later(struct peer *peer)
 {
     uint32_t jitter;
-    uint64_t pause = PAUSE_MIN_MS;
-    for (unsigned i = 1; i < peer->failures && pause < PAUSE_MAX_MS; i++) {
-        pause *= 2;
+    struct duration pause = PAUSE_MIN;
+    for (unsigned i = 1; i < peer->failures && time_lt(pause, PAUSE_MAX); i++) {
+        pause = duration_mul(pause, 2);
     }
-    pause = pause < PAUSE_MAX_MS ? pause : PAUSE_MAX_MS;
+    pause = time_min(pause, PAUSE_MAX);
     env_random(peer->peers->loop, &jitter, sizeof jitter);
-    env_timer_start(&peer->again, pause * ENV_MS / 2 + jitter % (pause * ENV_MS / 2 + 1));
+    env_timer_start(&peer->again, time_add(duration_div(pause, 2),
+                                           duration_random(jitter, duration_div(pause, 2))));
 }
 
 /* A connection that was up is opened again at once. Later attempts come after pauses. */
@@ -228,9 +235,9 @@ static void conn_end(struct conn *c, int code, const char *why)
     }
     struct peer *peer = c->peer;
     bool lone = peer && peer->in == c;
-    uint64_t now = env_now(c->peers->loop);
-    bool quiet = !peer && c->peers->stranger_at &&
-                 now - c->peers->stranger_at < STRANGER_LOG_S * ENV_S;
+    struct instant now = env_now(c->peers->loop);
+    bool quiet = !peer && time_is_set(c->peers->stranger_at) &&
+                 time_lt(time_diff(now, c->peers->stranger_at), STRANGER_LOG_TIME);
     if (!quiet && (!peer || code != E_CLOSED)) {
         c->peers->stranger_at = peer ? c->peers->stranger_at : now;
         env_log(c->peers->loop, peer ? ENV_INFO : ENV_WARN, "peers: connection from %s closed: %s",
@@ -299,7 +306,7 @@ static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
     message_hello_put(&b, kind, &hello);
     if (c->outgoing) {
         c->timed_at = env_now(c->peers->loop);
-        env_timer_start(&c->timer, CONNECT_S * ENV_S);
+        env_timer_start(&c->timer, CONNECT_TIME);
     }
     conn_write(c, &b);
 }
@@ -308,17 +315,17 @@ static void conn_say_hello(struct conn *c, enum message_kind kind, uint64_t to)
 
 static void conn_on_alive(struct conn *c)
 {
-    env_timer_start(&c->timer, SILENCE_S * ENV_S);
+    env_timer_start(&c->timer, SILENCE);
 }
 
 /* Time in a queue is not distance. If it counted, a leader under load would always look farther
  * away than its followers. */
 static void conn_note_round_trip(struct conn *c)
 {
-    uint64_t took = env_now(c->peers->loop) - c->timed_at;
-    uint64_t least = recent_least(&c->peer->round_trips);
-    c->peer->queue_time = c->was_busy && took > least ? took - least : 0;
-    if (!c->was_busy || took < least) {
+    struct duration took = env_since(c->peers->loop, c->timed_at);
+    struct duration least = recent_least(&c->peer->round_trips);
+    c->peer->queue_time = c->was_busy ? time_diff_or_zero(took, least) : DURATION_ZERO;
+    if (!c->was_busy || time_lt(took, least)) {
         recent_add(&c->peer->round_trips, took);
     }
 }
@@ -396,7 +403,7 @@ static void conn_on_hello(struct conn *c, enum message_kind kind, struct cur *bo
     c->up = true;
     c->peer = peer;
     peer->in = c;
-    env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
+    env_timer_start(&c->timer, duration_mul(SILENCE, 2));
     conn_say_hello(c, MESSAGE_WELCOME, hello.from);
     if (!peer->out) { /* the peer is alive: connect without a pause */
         peer->failures = 0;
@@ -427,7 +434,7 @@ static void conn_on_frame(struct conn *c, enum message_kind kind, struct cur *bo
         }
         return;
     }
-    env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
+    env_timer_start(&c->timer, duration_mul(SILENCE, 2));
     if (kind == MESSAGE_APPEND_RESULT && c->peer->out && c->peer->out->up) {
         /* The peer gets what we send. On a slow line, a report waits long behind the entries. */
         conn_on_alive(c->peer->out);
@@ -466,12 +473,12 @@ static void conn_take_frames(struct conn *c)
         return;
     }
     buf_consume(&c->input, at);
-    if (!c->input.len || at || !c->told_at) {
-        c->told_at = c->input.len ? env_now(c->peers->loop) : 0;
+    if (!c->input.len || at || !time_is_set(c->told_at)) {
+        c->told_at = c->input.len ? env_now(c->peers->loop) : INSTANT_NONE;
     } else if (c->up && !c->outgoing && c->peers->handler->receiving &&
-               env_now(c->peers->loop) - c->told_at >= LONG_FRAME_MS * ENV_MS) {
+               time_ge(env_since(c->peers->loop, c->told_at), LONG_FRAME_TIME)) {
         c->told_at = env_now(c->peers->loop);
-        env_timer_start(&c->timer, 2 * SILENCE_S * ENV_S);
+        env_timer_start(&c->timer, duration_mul(SILENCE, 2));
         c->peers->handler->receiving(c->peers->owner, c->peer->id, c->input.data, c->input.len);
     }
 }
@@ -502,7 +509,7 @@ static void conn_take_token_request(struct conn *c)
     } else if (!rv && !c->ticket) {
         c->ticket = ++c->peers->ticket;
         throttle_passed(c->peers->throttle, &c->guesser, env_now(c->peers->loop));
-        env_timer_start(&c->timer, HOLDER_S * ENV_S);
+        env_timer_start(&c->timer, HOLDER_TIME);
         c->peers->handler->redeem(c->peers->owner, c->ticket, tls_guest(c->tls), c->from.host,
                                   &request);
     }
@@ -568,7 +575,7 @@ static void conn_on_connected(void *owner)
         return;
     }
     struct errmsg em;
-    env_timer_start(&c->timer, CONNECT_S * ENV_S);
+    env_timer_start(&c->timer, CONNECT_TIME);
     c->tls = tls_client_new(p->tls.client, c->peer->addr.host, &em);
     int rv = c->tls ? tls_feed(c->tls, nullptr, 0, &c->input, &c->wire, &em) : E_TLS;
     if (rv) {
@@ -590,12 +597,12 @@ static const struct env_stream_handler stream_handler = {.name = "a member",
                                                          .readable = conn_on_readable,
                                                          .closed = conn_on_closed};
 
-static struct conn *conn_new(struct peers *p, struct peer *peer, unsigned seconds)
+static struct conn *conn_new(struct peers *p, struct peer *peer, struct duration duration)
 {
     struct conn *c = MEM_NEW(struct conn, .peers = p, .peer = peer, .outgoing = peer != nullptr,
                              .input.max = INPUT_MAX, .wire.max = OUTPUT_MAX);
     env_timer_open(p->loop, &c->timer, conn_on_timeout);
-    env_timer_start(&c->timer, seconds * ENV_S);
+    env_timer_start(&c->timer, duration);
     return c;
 }
 
@@ -605,7 +612,7 @@ static void peer_connect(struct peer *peer)
     if (p->closing || peer->out) {
         return;
     }
-    struct conn *c = conn_new(p, peer, CONNECT_S);
+    struct conn *c = conn_new(p, peer, CONNECT_TIME);
     if (env_connect(p->loop, &peer->addr, &stream_handler, c, &c->stream)) {
         conn_free(c);
         peer->failures++;
@@ -667,7 +674,8 @@ static void peers_on_accepted(void *owner, struct env_socket *socket)
 {
     struct peers *p = owner;
     bool neighbour = peers_is_neighbour(p, env_socket_peer(socket)->host);
-    struct conn *c = p->closing ? nullptr : conn_new(p, nullptr, neighbour ? NEIGHBOUR_S : HELLO_S);
+    struct conn *c = p->closing ? nullptr
+                                : conn_new(p, nullptr, neighbour ? NEIGHBOUR_TIME : HELLO_TIME);
     struct errmsg em;
     if (!c) {
         env_socket_close(socket);
@@ -773,7 +781,7 @@ void peers_set(struct peers *p, uint64_t id, const char *address)
     peer->failures = 0;
     snprintf(peer->trouble, sizeof peer->trouble, "not connected yet");
     conn_drop(peer->out);
-    env_timer_start(&peer->again, 0);
+    env_timer_start(&peer->again, DURATION_ZERO);
 }
 
 void peers_remove(struct peers *p, uint64_t id)
@@ -852,16 +860,16 @@ void peers_send_report(struct peers *p, uint64_t id, struct buf *frame)
     conn_write(c, frame);
 }
 
-uint64_t peers_round_trip(const struct peers *p, uint64_t id)
+struct duration peers_round_trip(const struct peers *p, uint64_t id)
 {
     const struct peer *peer = peers_find(p, id);
-    return peer ? recent_least(&peer->round_trips) : 0;
+    return peer ? recent_least(&peer->round_trips) : DURATION_ZERO;
 }
 
-uint64_t peers_queue_time(const struct peers *p, uint64_t id)
+struct duration peers_queue_time(const struct peers *p, uint64_t id)
 {
     const struct peer *peer = peers_find(p, id);
-    return peer ? peer->queue_time : 0;
+    return peer ? peer->queue_time : DURATION_ZERO;
 }
 
 const char *peers_trouble(const struct peers *p, uint64_t id)

@@ -83,11 +83,11 @@ void peers_hold(struct peers *peers, uint64_t id, struct buf *head, struct span 
 void peers_flush(struct peers *peers, uint64_t id);
 /* As peers_send, for one MESSAGE_REPORT. The peer answers it, and that measures the round trip. */
 void peers_send_report(struct peers *peers, uint64_t id, struct buf *frame);
-/* The shortest of the last round trips to this peer, in ns; 0: not measured yet. */
-uint64_t peers_round_trip(const struct peers *peers, uint64_t id);
-/* Returns how much longer than the shortest round trip the last one took, in ns. The result is 0 if
- * little was being sent at that time. */
-uint64_t peers_queue_time(const struct peers *peers, uint64_t id);
+/* The shortest of the last round trips to this peer; 0: not measured yet. */
+struct duration peers_round_trip(const struct peers *peers, uint64_t id);
+/* Returns how much longer than the shortest round trip the last one took. The result is 0 if little
+ * was being sent at that time. */
+struct duration peers_queue_time(const struct peers *peers, uint64_t id);
 /* Returns why the connection to this peer is down; "" if it is up. */
 const char *peers_trouble(const struct peers *peers, uint64_t id);
 

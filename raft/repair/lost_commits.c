@@ -21,8 +21,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A source that is alive sends lost transactions again. The alarm waits this many seconds. */
-constexpr int REFETCH_S = 5;
+/* A source that is alive sends lost transactions again. The alarm waits this time. */
+constexpr struct duration REFETCH_TIME = SECONDS(5);
 constexpr int REPORT_S = 3; /* a node that has to stop first reports the reason for this long */
 
 struct losses {
@@ -75,13 +75,13 @@ static void losses_judge_salvaged(struct cluster *c)
     struct salvaged *item = l->salvaged;
     l->report[0] = 0;
     l->lacking_s = item && cluster_has_caught_up(c) ? l->lacking_s + 1 : 0;
-    if (l->lacking_s < REFETCH_S) {
+    if (l->lacking_s < duration_s(REFETCH_TIME)) {
         return;
     }
     snprintf(l->report, sizeof l->report,
              "node %" PRIu64 " has commits that the cluster lacks, and has saved them in %s", c->id,
              item->path);
-    if (l->lacking_s == REFETCH_S) {
+    if (l->lacking_s == duration_s(REFETCH_TIME)) {
         env_log(c->loop, ENV_ERROR, "%s", l->report);
     }
     if (alarm_exists(c, l->report)) { /* the file is the operator's from now on */
@@ -156,7 +156,7 @@ void cluster_losses_raise(struct cluster *c, uint64_t id, const char *text)
     if (!text[0] || !c->leading || c->closing || c->losses->is_proposing || alarm_exists(c, text)) {
         return;
     }
-    uint64_t now = env_wall(c->loop);
+    struct wall_time now = env_wall(c->loop);
     struct entry_alarm e = {.verb = ALARM_BEGIN,
                             .alarm = {.kind = ALARM_COMMITS_LOST, .since = now, .until = now}};
     LOCAL_BUF(entry, ENTRY_MAX);

@@ -13,8 +13,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-constexpr int ANSWER_S = 5; /* longest wait for a piece */
-constexpr int PAUSE_MAX_S = 64;
+constexpr struct duration ANSWER_TIME = SECONDS(5); /* longest wait for a piece */
+constexpr struct duration PAUSE_MAX = SECONDS(64);
 
 #define FIRST_TICKET (UINT64_C(1) << 63) /* raft/fetch/fetch.c has the lower ones */
 
@@ -27,20 +27,20 @@ struct refetch {
     struct repair_file file;
     bool is_patched; /* in this attempt */
     uint64_t peer, ticket;
-    uint64_t until;    /* IDLE: the end of the pause; ASKING: of the wait for the answer */
-    unsigned failures; /* attempts since the last success */
+    struct instant until; /* IDLE: the end of the pause; ASKING: of the wait for the answer */
+    unsigned failures;    /* attempts since the last success */
 };
 
 static void refetch_fail(struct refetch *r, const char *why)
 {
     struct cluster *c = r->cluster;
-    uint64_t pause = (uint64_t)r->failures * r->failures / 8;
+    struct duration pause = SECONDS((uint64_t)r->failures * r->failures / 8);
     env_log(c->loop, ENV_WARN,
             "cannot repair a binlog file yet file=%" PRIu64 "/%s member=%" PRIu64 " why=\"%s\"",
             r->file.era, r->file.name, r->peer, why);
     r->failures++;
     r->phase = REFETCH_IDLE;
-    r->until = env_now(c->loop) + (pause < PAUSE_MAX_S ? pause : PAUSE_MAX_S) * ENV_S;
+    r->until = env_after(c->loop, time_min(pause, PAUSE_MAX));
 }
 
 static void refetch_ask(struct refetch *r)
@@ -53,7 +53,7 @@ static void refetch_ask(struct refetch *r)
     memcpy(q.name, r->file.name, sizeof q.name);
     message_fetch_put(&frame, &q);
     r->phase = REFETCH_ASKING;
-    r->until = env_now(r->cluster->loop) + ANSWER_S * ENV_S;
+    r->until = env_after(r->cluster->loop, ANSWER_TIME);
     if (!r->peer || !net_send_frame(r->cluster, r->peer, &frame)) {
         refetch_fail(r, "no other member can be asked");
     }
@@ -115,7 +115,8 @@ static void refetch_on_step(void *owner, int status, const char *why)
     } else if (is_check) {
         store_end_repair(r->cluster->store, r->file.era, r->file.name);
         r->phase = REFETCH_IDLE;
-        r->until = r->failures = 0;
+        r->until = INSTANT_NONE;
+        r->failures = 0;
     } else {
         r->is_patched = true;
         refetch_check(r, r->file.era, r->file.name);
@@ -128,7 +129,7 @@ void cluster_refetch_tick(struct cluster *c)
     const struct store_damage *damages;
     uint64_t peers[CLUSTER_MEMBERS_MAX] = {};
     size_t n = store_damages(c->store, &damages);
-    if (env_now(c->loop) < r->until) {
+    if (time_lt(env_now(c->loop), r->until)) {
         return;
     }
     if (r->phase == REFETCH_ASKING) {

@@ -21,26 +21,26 @@
 
 #include <string.h>
 
-constexpr int FIRST_PASS_S = 60;
-constexpr int LOG_INTERVAL_S = 600;
+constexpr struct duration FIRST_PASS_TIME = SECONDS(60);
+constexpr struct duration LOG_INTERVAL = SECONDS(600);
 /* From one read of REPAIR_PIECE bytes to the next: 16 to 256 MiB/s. Each wakes the loop. */
-constexpr int PIECE_MAX_US = 16000;
-constexpr int PIECE_MIN_US = 1000;
+constexpr struct duration PIECE_MAX = MICROSECONDS(16000);
+constexpr struct duration PIECE_MIN = MILLISECONDS(1);
 
 struct pass {
     bool running, is_first;
-    uint64_t began_at;
+    struct instant began_at;
 };
 
 struct scrub {
     struct cluster *cluster;
     struct pass log, files;
     struct repair *checker;
-    struct repair_file file;   /* the one being checked */
-    struct binlog_end last;    /* the newest file when the pass began */
-    struct repair_file resume; /* the name that DATA/scrub had at the start; era 0: none */
-    uint64_t piece_us;         /* from one read to the next; chosen anew at each tick */
-    uint64_t read_at;          /* when the last read was due */
+    struct repair_file file;    /* the one being checked */
+    struct binlog_end last;     /* the newest file when the pass began */
+    struct repair_file resume;  /* the name that DATA/scrub had at the start; era 0: none */
+    struct duration piece_time; /* from one read to the next; chosen anew at each tick */
+    struct instant read_at;     /* when the last read was due */
     struct env_timer pause;
 };
 
@@ -57,23 +57,25 @@ bool cluster_file_facts(const struct cluster *c, size_t at, struct repair_file *
     return file->sum != 0;
 }
 
-static uint64_t scrub_piece_us(const struct state *state)
+static struct duration scrub_piece_time(const struct state *state)
 {
     size_t first = filelist_first_local(state->files);
     uint64_t bytes = filelist_bytes_from(state->files, first) + state->boundary;
     uint64_t pieces = bytes / REPAIR_PIECE + (filelist_count(state->files) - first) + 1;
-    uint64_t us = setting_number(state, SETTING_ID_scrub_interval) * 1000000 / 2 / pieces;
-    return us < PIECE_MIN_US ? PIECE_MIN_US : us > PIECE_MAX_US ? PIECE_MAX_US : us;
+    struct duration duration =
+        MICROSECONDS(duration_us(setting_duration(state, SETTING_ID_scrub_interval)) / 2 / pieces);
+    return time_lt(duration, PIECE_MIN) ? PIECE_MIN : time_min(PIECE_MAX, duration);
 }
 
 /* The time of a read counts as part of the pause. Time that was lost is not made up for. */
 static void scrub_read_soon(void *arg)
 {
     struct scrub *s = arg;
-    uint64_t now = env_now(s->cluster->loop), due = s->read_at + s->piece_us * (ENV_MS / 1000);
-    uint64_t rested = now + store_rest_after(s->cluster->store, now - s->read_at);
-    s->read_at = due > rested ? due : rested;
-    env_timer_start(&s->pause, s->read_at - now + 1);
+    struct instant now = env_now(s->cluster->loop), due = time_add(s->read_at, s->piece_time);
+    struct instant rested =
+        time_add(now, store_rest_after(s->cluster->store, time_diff(now, s->read_at)));
+    s->read_at = time_max(due, rested);
+    env_timer_start(&s->pause, time_add(time_diff(s->read_at, now), NANOSECONDS(1)));
 }
 
 static void scrub_read_piece(struct env_timer *timer)
@@ -143,11 +145,11 @@ static void scrub_on_piece_read(void *owner, int status, const char *why)
     scrub_from_file(s, scrub_find_file(s, &s->file, 1));
 }
 
-static bool scrub_begin_if_due(struct scrub *s, struct pass *pass, uint64_t interval_s)
+static bool scrub_begin_if_due(struct scrub *s, struct pass *pass, struct duration interval)
 {
-    interval_s = pass->is_first && interval_s > FIRST_PASS_S ? FIRST_PASS_S : interval_s;
-    bool is_due = !pass->running && interval_s &&
-                  env_now(s->cluster->loop) - pass->began_at >= interval_s * ENV_S;
+    interval = pass->is_first && time_gt(interval, FIRST_PASS_TIME) ? FIRST_PASS_TIME : interval;
+    bool is_due = !pass->running && time_is_set(interval) &&
+                  time_ge(env_since(s->cluster->loop, pass->began_at), interval);
     if (is_due) {
         *pass = (struct pass){.running = true, .began_at = env_now(s->cluster->loop)};
     }
@@ -157,12 +159,12 @@ static bool scrub_begin_if_due(struct scrub *s, struct pass *pass, uint64_t inte
 void cluster_scrub_tick(struct cluster *c)
 {
     struct scrub *s = c->scrub;
-    uint64_t interval = setting_number(c->state, SETTING_ID_scrub_interval);
-    scrub_begin_if_due(s, &s->log, interval < LOG_INTERVAL_S ? interval : LOG_INTERVAL_S);
+    struct duration interval = setting_duration(c->state, SETTING_ID_scrub_interval);
+    scrub_begin_if_due(s, &s->log, time_min(interval, LOG_INTERVAL));
     if (s->log.running && !rio_scrub_next(c->rio)) {
         s->log.running = false;
     }
-    s->piece_us = scrub_piece_us(c->state);
+    s->piece_time = scrub_piece_time(c->state);
     if (!MUTATED(SCRUB_FILES) && scrub_begin_if_due(s, &s->files, interval)) {
         scrub_begin_files(s);
     }

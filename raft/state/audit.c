@@ -89,8 +89,8 @@ static struct audit_note *audit_find(const struct audit *audit, const struct aud
         if (item->text_sum == wanted.text_sum && item->group == wanted.group &&
             old->kind == note->kind && !strcmp(old->text, note->text) &&
             fields_equal(&old->author, &note->author, FIELDS(author_fields))) {
-            bool is_recent = note->first >= old->first &&
-                             (note->first - old->first) / 1000000 < note->repeats_s;
+            bool is_recent = time_ge(note->first, old->first) &&
+                             time_lt(time_diff(note->first, old->first), SECONDS(note->repeats_s));
             return is_recent ? old : nullptr;
         }
     }
@@ -138,7 +138,7 @@ void audit_add(struct audit *audit, const struct audit_note *note)
     struct audit_note *repeated = audit_find(audit, note);
     if (repeated) {
         repeated->times += note->times;
-        repeated->last = note->last > repeated->last ? note->last : repeated->last;
+        repeated->last = time_max(note->last, repeated->last);
     } else {
         audit_make_room(audit, audit_item_of(note).part);
         audit_append(audit, note)->number = ++audit->last_number;

@@ -41,8 +41,8 @@ struct audit_author {
 };
 
 struct audit_note {
-    uint64_t number;      /* given when the note is applied */
-    uint64_t first, last; /* when it happened, in microseconds since 1970 */
+    uint64_t number;              /* given when the note is applied */
+    struct wall_time first, last; /* when it happened */
     uint64_t times;
     /* If the same author has done the same within this many seconds before, the earlier note only
      * counts it. */

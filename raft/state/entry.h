@@ -242,8 +242,8 @@ const char *alarm_kind_text(enum alarm_kind kind);
 struct alarm {
     uint64_t id; /* given when the entry that begins the alarm is applied; never used again */
     enum alarm_kind kind;
-    uint64_t since; /* when the alarm began: the leader's wall clock, in microseconds */
-    uint64_t until; /* when the alarm ended, by the same clock; 0: it is not over */
+    struct wall_time since; /* when the alarm began, by the leader's clock */
+    struct wall_time until; /* when the alarm ended, by the same clock; 0: it is not over */
     bool acknowledged;
     /* host:port of the source, or the name of the replica that the alarm is about */
     char source[300];

@@ -36,7 +36,7 @@ const struct alarm *pins_alarm(const struct state *s, const char *address)
     return nullptr;
 }
 
-bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
+bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, struct wall_time now,
                        struct buf *entry)
 {
     if (pins_trust(s, seen->address).rule != TRUST_PINNED) {

@@ -23,7 +23,7 @@ struct key_sighting {
 };
 
 /* Builds the entry that pins a new key, or raises the alarm. False: there is nothing to store. */
-bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, uint64_t now,
+bool pins_put_sighting(const struct state *s, const struct key_sighting *seen, struct wall_time now,
                        struct buf *entry);
 /* For the state machine, after it has stored the pin. An operator's pin answers the alarm. Beyond
  * PINS_MAX, the oldest pin that is not in use is dropped. */

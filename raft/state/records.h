@@ -80,8 +80,8 @@ struct record_server {
 
     uint64_t starts;               /* number of starts through the gate */
     uint32_t max_user_connections; /* MariaDB: the value to restore when it is opened */
-    /* The source is starting: no failover before this time, in microseconds since 1970. */
-    uint64_t recovery_until;
+    /* The source is starting: no failover before this time. */
+    struct wall_time recovery_until;
 
     char refusal[400];   /* why it is blocked or refused; "" in any other state */
     uint32_t unfinished; /* bits of enum unfinished_work */
@@ -173,9 +173,9 @@ struct record_trial {
  * again. */
 struct record_backup {
     uint32_t slot;
-    char name[128];   /* "": the slot is free */
-    uint64_t since;   /* when it was recorded, in microseconds since 1970 */
-    char gtids[1024]; /* for people; may be cut */
+    char name[128];         /* "": the slot is free */
+    struct wall_time since; /* when it was recorded */
+    char gtids[1024];       /* for people; may be cut */
     /* the oldest file that a server made from it needs */
     uint64_t era;
     char file[FILE_NAME_SIZE];
@@ -197,7 +197,8 @@ struct record_place {
     /* The file that the reader had reached at `next_at`. The place moves there later. */
     uint64_t next_era;
     char next_file[FILE_NAME_SIZE];
-    uint64_t next_at, seen_at; /* microseconds since 1970; seen_at: the last news of the reader */
+    /* seen_at: the last news of the reader */
+    struct wall_time next_at, seen_at;
 };
 
 /* A token (protocol/admin/token.h): see node/accounts/sql_tokens.c. */
@@ -205,7 +206,7 @@ struct record_token {
     uint32_t slot;
     char id[TOKEN_ID_SIZE]; /* "": the slot is free */
     enum token_kind kind;
-    uint64_t expires; /* microseconds since 1970 */
+    struct wall_time expires;
     uint8_t key[TLS_PSK_BYTES];
     struct seal seal; /* of the key */
     uint32_t uses, used;

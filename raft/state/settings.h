@@ -136,5 +136,10 @@ int setting_read(const struct setting *setting, const char *text,
 const char *setting_text(const struct state *state, enum setting_id id);
 /* The current value of a number or a size; 0 for an empty default. */
 uint64_t setting_number(const struct state *state, enum setting_id id);
+/* The same for a setting of the kind SETTING_SECONDS. */
+static inline struct duration setting_duration(const struct state *state, enum setting_id id)
+{
+    return SECONDS(setting_number(state, id));
+}
 
 #endif

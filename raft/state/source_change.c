@@ -178,10 +178,10 @@ bool source_change_has_closed(const struct state *s, uint64_t era)
 }
 
 /* Another leader may have recorded the end, by a clock that is behind. */
-bool source_change_down_ms(const struct source_change *h, uint64_t *ms)
+bool source_change_downtime(const struct source_change *h, struct duration *downtime)
 {
-    *ms = h->down_until > h->down_since ? (h->down_until - h->down_since) / 1000 : 0;
-    return h->down_until > h->down_since;
+    *downtime = time_diff_or_zero(h->down_until, h->down_since);
+    return time_gt(h->down_until, h->down_since);
 }
 
 void source_change_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE])
@@ -289,7 +289,7 @@ static void source_change_swap_roles(struct state *s, const struct source_change
                          new = servers_get(s, h->to_id);
     enum server_event event = h->kind == SOURCE_CHANGE_SWITCHOVER ? ON_SWITCHOVER : ON_FAILOVER;
     CHECK(source_change_owns_source(s));
-    old.recovery_until = 0;
+    old.recovery_until = WALL_TIME_NONE;
     source_change_tell(s, &old, event, h->number);
     source_change_tell(s, &new, event, h->number);
     verifications_change_source(s, h->from_id, h->to_id, event == ON_SWITCHOVER);
@@ -392,7 +392,7 @@ void source_change_apply(struct state *s, const struct entry_source_change *e)
             source_change_close_era(s, h, &e->with.end);
         } else if (h->step == SOURCE_CHANGE_FOLLOWING) {
             source_change_follow(s, h->to_host, h->to_port);
-        } else if (h->step == SOURCE_CHANGE_WRITABLE && h->down_since) {
+        } else if (h->step == SOURCE_CHANGE_WRITABLE && time_is_set(h->down_since)) {
             h->down_until = e->with.since;
         } else if (h->step == SOURCE_CHANGE_UNDOING && h->end.era) {
             source_change_follow(s, h->from_host, h->from_port);

@@ -39,7 +39,8 @@ struct source_change {
     enum source_change_kind kind;
     enum source_change_step step;
     uint64_t runner; /* random id of the runner; only this runner may record the next step */
-    uint64_t since;  /* when the source change began: the leader's wall clock, in microseconds */
+    /* when the source change began, by the leader's clock */
+    struct wall_time since;
     char from_host[256], to_host[256];
     uint16_t from_port, to_port;
     uint32_t from_id, to_id; /* server_ids; an address may lead to another server later */
@@ -60,9 +61,9 @@ struct source_change {
     /* These are empty in a source change that version 0.3 has recorded. */
 
     char cause[100]; /* for people, in the past tense */
-    /* When clients could last write on the old source, and when the new source became writable: the
-     * leader's wall clock, in microseconds. 0: unknown. */
-    uint64_t down_since, down_until;
+    /* When clients could last write on the old source, and when the new source became writable, by
+     * the leader's clock. 0: unknown. */
+    struct wall_time down_since, down_until;
 };
 
 enum source_change_verb : uint8_t {
@@ -116,8 +117,8 @@ bool source_change_has_closed(const struct state *s, uint64_t era);
  * which is still dead. The next attempt has to record the end of era 1, because era 2 has the files
  * of db2. */
 const struct era_end *source_change_earlier_end(const struct state *s);
-/* Gets the time for which clients could not write, in milliseconds. False: it is unknown. */
-bool source_change_down_ms(const struct source_change *h, uint64_t *ms);
+/* Gets the time for which clients could not write. False: it is unknown. */
+bool source_change_downtime(const struct source_change *h, struct duration *downtime);
 /* Writes "host:port". */
 void source_change_address(const char *host, uint16_t port, char text[MEMBER_ADDRESS_SIZE]);
 /* Appends the GTIDs that rewinds have cut from old sources (source_change.cut of all remembered

@@ -652,7 +652,7 @@ static void state_note_failover(struct state *s, const struct source_change *h)
 {
     struct alarm *alarm = nullptr;
     char to[MEMBER_ADDRESS_SIZE], outage[64] = "";
-    uint64_t ms;
+    struct duration downtime;
     if (h->kind != SOURCE_CHANGE_AUTO || !h->cause[0] || !source_change_is_final(h)) {
         return;
     }
@@ -663,11 +663,12 @@ static void state_note_failover(struct state *s, const struct source_change *h)
         source_change_address(h->from_host, h->from_port, alarm->source);
     }
     for (size_t i = s->n_alarms; !alarm && i--;) {
-        if (s->alarms[i].kind == ALARM_FAILOVER && s->alarms[i].since == h->since) {
+        if (s->alarms[i].kind == ALARM_FAILOVER && time_eq(s->alarms[i].since, h->since)) {
             alarm = &s->alarms[i];
         }
     }
-    if (source_change_down_ms(h, &ms)) {
+    if (source_change_downtime(h, &downtime)) {
+        uint64_t ms = duration_ms(downtime);
         snprintf(outage, sizeof outage, "; writes were down for %llu.%llu s",
                  (unsigned long long)(ms / 1000), (unsigned long long)(ms % 1000 / 100));
     }
@@ -724,7 +725,7 @@ static unsigned state_alarm_worth(const struct alarm *a)
     if (a->kind == ALARM_FAILOVER) {
         return a->acknowledged ? 0 : 3;
     }
-    return !a->until ? 5 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 4 : 1;
+    return !time_is_set(a->until) ? 5 : !a->acknowledged || a->kind == ALARM_LOSS_ACCEPTED ? 4 : 1;
 }
 
 /* Makes room for a new alarm: drops the oldest of those that are worth the least. */
@@ -734,7 +735,7 @@ static void state_drop_alarm(struct state *s)
     for (size_t i = 1; i < s->n_alarms; i++) {
         at = state_alarm_worth(&s->alarms[i]) < state_alarm_worth(&s->alarms[at]) ? i : at;
     }
-    s->dropped_alarms += !(s->alarms[at].acknowledged && s->alarms[at].until);
+    s->dropped_alarms += !(s->alarms[at].acknowledged && time_is_set(s->alarms[at].until));
     memmove(&s->alarms[at], &s->alarms[at + 1], (--s->n_alarms - at) * sizeof *s->alarms);
 }
 
@@ -764,7 +765,7 @@ static void print_file_name(const struct state *s, size_t at, char *text, size_t
 /* The alarm is part of the purge, so no gap is without one. An unacknowledged alarm grows. */
 static void state_raise_gap(struct state *s, size_t first, size_t last)
 {
-    uint64_t now = (s->last_timestamp ? s->last_timestamp : 1) * UINT64_C(1000000);
+    struct wall_time now = wall_time_from_s(s->last_timestamp ? s->last_timestamp : 1);
     struct alarm *alarm = nullptr;
     for (size_t i = 0; i < s->n_alarms; i++) {
         if (s->alarms[i].kind == ALARM_ARCHIVE_GAP && !s->alarms[i].acknowledged) {
@@ -931,7 +932,7 @@ const struct alarm *state_alarm(const struct state *s, uint64_t id)
 const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind)
 {
     for (size_t i = 0; i < s->n_alarms; i++) {
-        if (s->alarms[i].kind == kind && !s->alarms[i].until) {
+        if (s->alarms[i].kind == kind && !time_is_set(s->alarms[i].until)) {
             return &s->alarms[i];
         }
     }

@@ -182,12 +182,12 @@ static void stop_when_unsubscribed(struct store_sub *)
 static double open_store(const char *dir, const struct store_options *options)
 {
     struct errmsg em;
-    uint64_t began = env_now(env);
+    struct instant began = env_now(env);
     if (store_open(env, dir, options, &store, &em)) {
         fprintf(stderr, "%s\n", em.text);
         exit(1);
     }
-    return (double)(env_now(env) - began) / (double)ENV_MS;
+    return duration_seconds(env_since(env, began)) * 1e3;
 }
 
 static void close_store(void)
@@ -206,7 +206,7 @@ static double measure_gtid_start(uint64_t missing)
     struct iterator *r;
     struct iterator_event ev;
     put_state(have, gno - missing);
-    uint64_t began = env_now(env);
+    struct instant began = env_now(env);
     int rv = iterator_open_gtid(&sub, have, &r, &em);
     while (rv == 0 && (rv = iterator_next(r, &ev, &em)) == 1) {
         rv = 0;
@@ -214,7 +214,7 @@ static double measure_gtid_start(uint64_t missing)
             break;
         }
     }
-    double ms = (double)(env_now(env) - began) / (double)ENV_MS;
+    double ms = duration_seconds(env_since(env, began)) * 1e3;
     if (rv) {
         fprintf(stderr, "%s\n", em.text);
         exit(1);
@@ -228,12 +228,12 @@ static double measure_position_start(const char *file, uint64_t position)
 {
     struct errmsg em;
     struct iterator *r;
-    uint64_t began = env_now(env);
+    struct instant began = env_now(env);
     if (iterator_open_position(&sub, 0, file, position, &r, &em)) {
         fprintf(stderr, "%s\n", em.text);
         exit(1);
     }
-    double ms = (double)(env_now(env) - began) / (double)ENV_MS;
+    double ms = duration_seconds(env_since(env, began)) * 1e3;
     iterator_close(r);
     return ms;
 }
@@ -265,8 +265,9 @@ static void measure_large_file(const char *dir, uint64_t mib)
 {
     struct store_options walk = {.index_step = 1u << 31, .walk_max = UINT64_MAX};
     open_store(dir, nullptr);
-    uint64_t began = env_now(env), end = put_file(1, mib << 20);
-    double s = (double)(env_now(env) - began) / (double)ENV_S;
+    struct instant began = env_now(env);
+    uint64_t end = put_file(1, mib << 20);
+    double s = duration_seconds(env_since(env, began));
     printf("%llu MiB, %llu transactions, written with index at %.0f MiB/s\n",
            (unsigned long long)mib, (unsigned long long)gno, (double)mib / s);
     measure_starts("GTID start near the end", end);
@@ -323,16 +324,16 @@ static void measure_many_files(const char *self, const char *dir, unsigned files
 {
     gno = raft_index = 0;
     open_store(dir, nullptr);
-    uint64_t last = env_now(env);
+    struct instant last = env_now(env);
     for (unsigned i = 1, next = 10; i <= files; i++) {
         put_file(i, 600);
         if (i == next || i == files) {
-            uint64_t now = env_now(env);
+            struct instant now = env_now(env);
             store_checkpoint(store, raft_index, stop_when_done, nullptr);
             env_uv_run(env);
             printf("%8u files  %.3f ms to make one  checkpoint %.3f ms\n", i,
-                   (double)(now - last) / (double)ENV_MS / i,
-                   (double)(env_now(env) - now) / (double)ENV_MS);
+                   duration_seconds(time_diff(now, last)) * 1e3 / i,
+                   duration_seconds(env_since(env, now)) * 1e3);
             close_store();
             start_in_new_process(self, dir, i);
             open_store(dir, nullptr);

@@ -120,9 +120,9 @@ static double percentile(const double *sorted, size_t n, unsigned percent)
 
 static double measure_us(void (*way)(void))
 {
-    uint64_t began = env_now(loop);
+    struct instant began = env_now(loop);
     way();
-    return (double)(env_now(loop) - began) / 1000.0;
+    return duration_seconds(env_since(loop, began)) * 1e6;
 }
 
 static double measure_latency(size_t n)
@@ -191,9 +191,9 @@ static void measure_rotations(const char *dir, bool ahead)
             m.msg.run = make_spare;
             env_post(spare_env, &m.msg);
         }
-        uint64_t began = env_now(loop);
+        struct instant began = env_now(loop);
         append_entry(wal, index++, BIG_ENTRY - WAL_RECORD_HEAD);
-        double us = (double)(env_now(loop) - began) / 1000.0;
+        double us = duration_seconds(env_since(loop, began)) * 1e6;
         if (wal->segments[wal->n_segments - 1].epoch != segments) {
             segments = wal->segments[wal->n_segments - 1].epoch;
             worst[i++] = us;

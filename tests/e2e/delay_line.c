@@ -57,7 +57,7 @@ static int open_device(const char *namespace, const char *name)
     return fd;
 }
 
-static void take_packets(int from, int to, int64_t delay_ns)
+static void take_packets(int from, int to, int64_t delay)
 {
     static char bytes[1 << 16];
     for (ssize_t n; (n = read(from, bytes, sizeof bytes)) > 0;) {
@@ -65,8 +65,7 @@ static void take_packets(int from, int to, int64_t delay_ns)
         if (!p) {
             abort();
         }
-        *p = (struct packet){
-            .due = now_ns() + (is_bypassed ? 0 : delay_ns), .to = to, .n = (size_t)n};
+        *p = (struct packet){.due = now_ns() + (is_bypassed ? 0 : delay), .to = to, .n = (size_t)n};
         memcpy(p->bytes, bytes, p->n);
         *tail = p;
         tail = &p->next;
@@ -92,7 +91,7 @@ int main(int argc, char **argv)
         fputs("usage: delay_line MICROSECONDS NAMESPACE DEVICE NAMESPACE DEVICE\n", stderr);
         return 2;
     }
-    int64_t delay_ns = atoll(argv[1]) * 1000;
+    int64_t delay = atoll(argv[1]) * 1000;
     struct pollfd ends[] = {{open_device(argv[2], argv[3]), POLLIN, 0},
                             {open_device(argv[4], argv[5]), POLLIN, 0}};
     signal(SIGUSR1, toggle_delay);
@@ -103,8 +102,8 @@ int main(int argc, char **argv)
         wait = wait > 0 ? wait : 0;
         struct timespec limit = {wait / 1000000000, wait % 1000000000};
         ppoll(ends, 2, first ? &limit : nullptr, nullptr);
-        take_packets(ends[0].fd, ends[1].fd, delay_ns);
-        take_packets(ends[1].fd, ends[0].fd, delay_ns);
+        take_packets(ends[0].fd, ends[1].fd, delay);
+        take_packets(ends[1].fd, ends[0].fd, delay);
         deliver_packets();
     }
 }

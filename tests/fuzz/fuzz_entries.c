@@ -306,7 +306,7 @@ static void put_alarm_entry(struct cur *in, struct buf *b)
     struct entry_alarm a = {.verb = (enum alarm_verb)(ALARM_BEGIN + cur_u8(in) % 3)};
     a.alarm.kind = cur_u8(in) & 1 ? ALARM_LOSS_WINDOW : ALARM_OTHER_CLIENT;
     a.alarm.id = cur_u8(in);
-    a.alarm.until = cur_u8(in);
+    a.alarm.until = wall_time_from_us(cur_u8(in));
     fuzz_text(in, a.alarm.text, sizeof a.alarm.text);
     entry_put_alarm(b, &a);
 }

@@ -226,7 +226,7 @@ static void run_step(struct cur *in, unsigned flags)
         case HANG_UP: server_hang_up(); break;
         case READ:
         case STOP_READING: memory_peer_reads(rig.peer, n % EVENTS == READ); break;
-        case PASS: memory_pass(rig.env, (uint64_t)n * n * ENV_MS); break;
+        case PASS: memory_pass(rig.env, MILLISECONDS((uint64_t)n * n)); break;
         case REVOKE:
             serve_answer_assignment(rig.serve, 1,
                                     &(struct assignment_answer){.kind = ASSIGNMENT_REVOKED});
@@ -258,7 +258,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int i = 0; i < 3; i++) { /* a login or a kill may outlast the session */
         settle();
         server_hang_up();
-        memory_pass(rig.env, ENV_S);
+        memory_pass(rig.env, SECONDS(1));
     }
     settle();
     MUST(rig.closing || !assignment.is_open);

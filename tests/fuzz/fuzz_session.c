@@ -36,7 +36,7 @@ static void run_step(struct cur *in, unsigned flags)
         break;
     }
     case READ: memory_peer_reads(rig.peer, n % 2); break;
-    case PASS: memory_pass(rig.env, (uint64_t)n * n * ENV_MS); break;
+    case PASS: memory_pass(rig.env, MILLISECONDS((uint64_t)n * n)); break;
     case KILL:
         if (!rig.closing) {
             serve_kill(rig.serve, 1);

@@ -25,7 +25,7 @@ struct memory {
     size_t n_nodes;
     unsigned open, children;
     struct env_msg *head, **tail;
-    uint64_t now;
+    struct duration now;
     struct memory_net net;
 };
 
@@ -155,15 +155,16 @@ static void node_write(struct node *node, const uint8_t *data, size_t n, uint64_
 
 /* ---- the table ---- */
 
-static uint64_t memory_now(struct env *env)
+static struct instant memory_now(struct env *env)
 {
     struct memory *m = memory_of(env);
-    return (m->now += ENV_MS) + m->net.later;
+    m->now = time_add(m->now, MILLISECONDS(1));
+    return time_add(m->net.later, m->now);
 }
 
-static uint64_t memory_wall(struct env *env)
+static struct wall_time memory_wall(struct env *env)
 {
-    return 1700000000000000ull + memory_of(env)->now / 1000;
+    return wall_time_from_us(1700000000000000ull + duration_us(memory_of(env)->now));
 }
 
 static void memory_random(struct env *, void *data, size_t n)

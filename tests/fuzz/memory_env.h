@@ -46,18 +46,18 @@ size_t memory_peer_waits(const struct memory_peer *peer);
 struct buf *memory_peer_got(struct memory_peer *peer);
 
 /* Lets time pass. Timers that are due fire, but at most a few hundred. */
-void memory_pass(struct env *env, uint64_t ns);
+void memory_pass(struct env *env, struct duration duration);
 
 /* For memory_env.c: the functions of the env table, and their data. */
 struct memory_net {
-    uint64_t later; /* ns that have passed */
+    struct instant later; /* the time that has passed */
     struct memory_timer *timers;
     struct env_listener *listener;
     struct memory_peer *unaccepted;
 };
 struct memory_net *memory_env_net(struct env *env);
 void memory_timer_open(struct env_timer *timer);
-void memory_timer_start(struct env_timer *timer, uint64_t ns);
+void memory_timer_start(struct env_timer *timer, struct duration duration);
 void memory_timer_stop(struct env_timer *timer);
 void memory_timer_close(struct env_timer *timer);
 int memory_connect(struct env *env, const struct env_addr *addr,

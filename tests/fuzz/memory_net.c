@@ -18,7 +18,7 @@ constexpr int READ_MAX = 64 << 10;
 struct memory_timer {
     struct env_timer *timer;
     struct memory_timer *next;
-    uint64_t due;
+    struct instant due;
     bool runs;
 };
 
@@ -281,10 +281,10 @@ void memory_timer_open(struct env_timer *timer)
     timer->impl = t;
 }
 
-void memory_timer_start(struct env_timer *timer, uint64_t ns)
+void memory_timer_start(struct env_timer *timer, struct duration duration)
 {
     struct memory_timer *t = timer->impl;
-    t->due = memory_env_net(timer->env)->later + ns;
+    t->due = time_add(memory_env_net(timer->env)->later, duration);
     t->runs = true;
 }
 
@@ -305,24 +305,24 @@ void memory_timer_close(struct env_timer *timer)
     mem_free(gone);
 }
 
-static struct memory_timer *timer_find_due(const struct memory_net *net, uint64_t until)
+static struct memory_timer *timer_find_due(const struct memory_net *net, struct instant until)
 {
     struct memory_timer *first = nullptr;
     for (struct memory_timer *t = net->timers; t; t = t->next) {
-        if (t->runs && t->due <= until && (!first || t->due < first->due)) {
+        if (t->runs && time_le(t->due, until) && (!first || time_lt(t->due, first->due))) {
             first = t;
         }
     }
     return first;
 }
 
-void memory_pass(struct env *env, uint64_t ns)
+void memory_pass(struct env *env, struct duration duration)
 {
     struct memory_net *net = memory_env_net(env);
-    uint64_t until = net->later + ns;
+    struct instant until = time_add(net->later, duration);
     struct memory_timer *t;
     for (int i = 0; i < FIRES_MAX && (t = timer_find_due(net, until)); i++) {
-        net->later = t->due > net->later ? t->due : net->later;
+        net->later = time_max(t->due, net->later);
         t->runs = false;
         t->timer->fired(t->timer);
     }

@@ -190,7 +190,7 @@ static void stop_node(void)
         serve_close(rig.serve, set_flag, &rig.serve_closed);
         memory_env_run(rig.env);
     }
-    memory_pass(rig.env, 10 * ENV_S);
+    memory_pass(rig.env, SECONDS(10));
     memory_env_run(rig.env);
     MUST(rig.serve_closed);
     store_close(rig.store, set_flag, &rig.store_closed);

@@ -17,9 +17,9 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int RETRY_MS = 50;         /* pause before the next attempt */
-constexpr int SILENCE_S = 20;        /* wait this long for an answer */
-constexpr int RESULT_MOST = 1 << 20; /* maximum size of an answer, bytes */
+constexpr struct duration RETRY_TIME = MILLISECONDS(50); /* pause before the next attempt */
+constexpr struct duration SILENCE = SECONDS(20);         /* wait this long for an answer */
+constexpr int RESULT_MOST = 1 << 20;                     /* maximum size of an answer, bytes */
 /* the errors "the source is already being followed", of both flavours */
 constexpr int SOURCE_RUNS = 3021;
 constexpr int SOURCE_RUNS_MARIADB = 1198;
@@ -68,7 +68,7 @@ static void admin_retry(struct admin_run *run, const char *why)
         admin->machine = (admin->machine + 1) % admin->n_machines;
         sim_host_beside(admin->host, admin->machines[admin->machine]);
     }
-    env_timer_start(&run->timer, RETRY_MS * ENV_MS);
+    env_timer_start(&run->timer, RETRY_TIME);
 }
 
 static void admin_send(struct admin_run *run)
@@ -150,7 +150,7 @@ static void admin_on_readable(void *owner, const uint8_t *data, size_t n)
 static void admin_on_connected(void *owner)
 {
     struct admin_run *run = owner;
-    env_timer_start(&run->timer, SILENCE_S * ENV_S);
+    env_timer_start(&run->timer, SILENCE);
 }
 
 static void admin_on_closed(void *owner, int, const char *why)
@@ -169,7 +169,7 @@ static void admin_connect(struct admin_run *run)
     CHECK(rv == 0);
     run->wire = wire_new(RESULT_MOST);
     run->auth = client_auth_new(&opts);
-    env_timer_start(&run->timer, SILENCE_S * ENV_S);
+    env_timer_start(&run->timer, SILENCE);
     rv = env_connect(run->env, &addr, &admin_handler, run, &run->stream);
     CHECK(rv == 0);
 }

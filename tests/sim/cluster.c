@@ -79,7 +79,7 @@ static void cluster_set_up(struct world *w, bool calm)
             enum sim_crash kind = rng_chance(w->rng, 70) ? SIM_POWER : SIM_KILL;
             w->node_crashes++;
             sim_crash_after(w->node_hosts[i], rng_between(w->rng, 1, 120), kind);
-            world_run(w, rng_between(w->rng, ENV_MS, ENV_S));
+            world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(1)));
             sim_crash_after(w->node_hosts[i], 0, kind);
             if (!sim_host_process(w->node_hosts[i])) {
                 world_node_start(w, i);
@@ -87,7 +87,7 @@ static void cluster_set_up(struct world *w, bool calm)
         }
     }
     admin_sim_start(w->admin);
-    if (!world_until(w, cluster_operator_done, OPERATOR_SECONDS * ENV_S)) {
+    if (!world_until(w, cluster_operator_done, SECONDS(OPERATOR_SECONDS))) {
         sim_fail(w->sim, "the operator did not get his statements through");
     }
     for (unsigned i = 0; i < w->n_replicas; i++) {
@@ -106,7 +106,7 @@ static void cluster_check_whole(struct world *w, const char *when)
             whole = (w->members && world_leader(w) && !world_is_member(w, i, false)) ||
                     cluster_files_are_whole(w, i, &em);
             if (!whole) {
-                world_run(w, 100 * ENV_MS);
+                world_run(w, MILLISECONDS(100));
             }
         }
         if (!whole) {
@@ -167,21 +167,21 @@ static bool cluster_has_no_fetch(struct world *w)
 static void cluster_settle(struct world *w)
 {
     cluster_heal(w);
-    if (!world_until(w, cluster_has_leader, LEADER_SECONDS * ENV_S)) {
+    if (!world_until(w, cluster_has_leader, SECONDS(LEADER_SECONDS))) {
         sim_fail(w->sim, "nobody leads %d s after all was healed", LEADER_SECONDS);
     }
     cluster_settle_role(w);
     if (w->members) {
         cluster_settle_members(w);
     }
-    if (!world_until(w, cluster_all_received, SETTLE_SECONDS * ENV_S)) {
+    if (!world_until(w, cluster_all_received, SECONDS(SETTLE_SECONDS))) {
         sim_fail(
             w->sim,
             "%d s after the last misfortune: %zu transactions, %zu acknowledged, received by the replicas: %zu %zu",
             SETTLE_SECONDS, w->history->n_txns, source_sim_acked(w->source),
             replica_sim_received(w->replicas[0]), replica_sim_received(w->replicas[1]));
     }
-    if (!world_until(w, cluster_has_no_fetch, SETTLE_SECONDS * ENV_S)) {
+    if (!world_until(w, cluster_has_no_fetch, SECONDS(SETTLE_SECONDS))) {
         sim_fail(w->sim, "a node still fetches files %d s after all was healed", SETTLE_SECONDS);
     }
     cluster_check_whole(w, "in the end");
@@ -195,26 +195,26 @@ static void cluster_check_without_source(struct world *w)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_crash(w->node_hosts[i], SIM_POWER);
     }
-    world_run(w, ENV_S);
+    world_run(w, SECONDS(1));
     for (unsigned i = 0; i < w->n_nodes; i++) {
         cluster_start_again(w, i);
     }
-    if (!world_until(w, cluster_has_leader, LEADER_SECONDS * ENV_S)) {
+    if (!world_until(w, cluster_has_leader, SECONDS(LEADER_SECONDS))) {
         sim_fail(w->sim, "nobody leads %d s after all nodes had lost their power", LEADER_SECONDS);
     }
     cluster_check_whole(w, "after a loss of power, and without a source,");
-    world_run(w, 2 * ENV_S);
-    (void)world_until(w, cluster_purged_are_gone, ENV_S);
+    world_run(w, SECONDS(2));
+    (void)world_until(w, cluster_purged_are_gone, SECONDS(1));
     cluster_check_purged(w);
     size_t before = w->history->n_txns;
     sim_crash(w->apps[0], SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     replica_sim_forget(w->replicas[0], before);
     replica_sim_start(w->replicas[0]);
     /* the replica tries all nodes; if only one of them is a member, the others cost time */
     unsigned patience = w->members ? 3 * SETTLE_SECONDS : SETTLE_SECONDS;
     for (unsigned s = 0; s < patience && replica_sim_received(w->replicas[0]) < before; s++) {
-        world_run(w, ENV_S);
+        world_run(w, SECONDS(1));
     }
     if (replica_sim_received(w->replicas[0]) < before) {
         sim_fail(w->sim, "without the source the nodes served %zu of %zu transactions",
@@ -228,11 +228,11 @@ static void cluster_check_wiped_node(struct world *w)
 {
     size_t i = (size_t)rng_below(w->rng, w->n_nodes);
     sim_crash(w->node_hosts[i], SIM_POWER);
-    world_run(w, ENV_S);
+    world_run(w, SECONDS(1));
     world_node_wipe(w, i);
     sim_forget_words(w->node_hosts[i]);
     world_node_start(w, i);
-    world_run(w, 10 * ENV_S);
+    world_run(w, SECONDS(10));
     if (!w->nodes[i].cluster || !cluster_needs_replacement(w->nodes[i].cluster)) {
         sim_fail(w->sim,
                  "node%zu came back with an empty disk and does not wait to be replaced: %s", i + 1,
@@ -276,7 +276,8 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
     source_sim_load(w.source, transactions);
     for (uint64_t n = options->calm ? 0 : rng_below(w.rng, w.members ? 20 : 12) + (w.old ? 6 : 0);
          n > 0; n--) {
-        world_run(&w, rng_between(w.rng, 1, rng_chance(w.rng, 30) ? 2 * ENV_S : 100 * ENV_MS));
+        world_run(&w, rng_duration(w.rng, NANOSECONDS(1),
+                                   rng_chance(w.rng, 30) ? SECONDS(2) : MILLISECONDS(100)));
         cluster_purge(&w);
         if (w.members) {
             cluster_change_members(&w);
@@ -310,7 +311,7 @@ static void cluster_run_seed(uint64_t seed, const struct world_options *options)
         w.downloads, w.elections, w.node_crashes, w.source_crashes, w.cuts, w.changes, w.planned,
         w.transfers, w.moved, w.moved + w.not_moved, w.faults, w.rots, w.refusals, w.installs,
         w.orders_given, w.configurations, w.wipes, w.moves_away, w.meetings, w.untold,
-        (uint64_t)(sim_now(w.sim) / ENV_S), sim_events(w.sim), sim_hash(w.sim));
+        duration_s(sim_now(w.sim)), sim_events(w.sim), sim_hash(w.sim));
     fflush(stdout);
     world_free(&w);
 }

@@ -35,9 +35,9 @@ static void add_name(void *arg, const char *name)
 static void put_file(struct world *w, struct disk *disk, const char *path, const struct buf *bytes)
 {
     struct disk_node *file;
-    uint64_t now = sim_now(w->sim);
+    struct duration now = sim_now(w->sim);
     if (disk_open(disk, path, true, true, now, &file) == 0) {
-        disk_write(disk, file, bytes->data, bytes->len, 0, now, UINT64_MAX);
+        disk_write(disk, file, bytes->data, bytes->len, 0, now, DURATION_MAX);
         disk_release(disk, file);
     }
 }
@@ -65,7 +65,7 @@ static void answer_request(struct world *w, struct disk *disk, const char *name)
 static void play_pull(struct world *w, struct disk *disk)
 {
     struct names cached = {.n = 0}, wanted = {.n = 0};
-    uint64_t now = sim_now(w->sim);
+    struct duration now = sim_now(w->sim);
     (void)disk_mkdir(disk, CACHE, now);
     (void)disk_mkdir(disk, WANTED, now);
     (void)disk_list(disk, CACHE, add_name, &cached);
@@ -124,7 +124,8 @@ void cluster_play_archive(void *world)
             play_pull(w, sim_host_disk(w->node_hosts[i]));
         }
     }
-    sim_after(w->sim, rng_between(&w->archive_rng, ENV_MS, 100 * ENV_MS), cluster_play_archive, w);
+    sim_after(w->sim, rng_duration(&w->archive_rng, MILLISECONDS(1), MILLISECONDS(100)),
+              cluster_play_archive, w);
 }
 
 bool cluster_has_archive(struct world *w)

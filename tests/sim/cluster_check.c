@@ -34,8 +34,8 @@ constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17;
 constexpr int PENDING_MORE = 4 << 20;
 
 #define BINLOGS "/data/binlog/1/"
-/* ns; what arrives now was sent at least this long ago */
-#define LEAST_LATENCY (50 * ENV_MS / 1000)
+/* what arrives now was sent at least this long ago */
+constexpr struct duration LEAST_LATENCY = MICROSECONDS(50);
 
 /* ---- after each event ---- */
 
@@ -84,7 +84,8 @@ static void check_term(struct world *w, struct world_node *node)
     }
     const struct rio *rio = node->cluster->rio;
     bool stored = rio->stored_ballot.term == term && rio->stored_ballot.id == raft->voted_for;
-    if (stored && sim_env_clock(sim_process_env(sim_host_process(node->host))) <= sim_now(w->sim)) {
+    if (stored &&
+        time_le(sim_env_clock(sim_process_env(sim_host_process(node->host))), sim_now(w->sim))) {
         /* Otherwise no other node can know of this term or vote yet, and a crash may undo it. */
         node->term = term;
         node->vote = raft->voted_for;
@@ -117,16 +118,16 @@ static void check_fetch_was_needed(struct world *w, struct world_node *node, boo
     uint64_t known = s ? rio_matched(leader->cluster->rio, s->id, s->address) : 0;
     bool fetches = fetch_progress(node->cluster->fetch).active;
     if (!known || leader == node || !node->committed || leader->cluster->rio->first_index > known) {
-        node->reached_since = 0;
-    } else if (!node->reached_since) {
+        node->reached_since = DURATION_ZERO;
+    } else if (!time_is_set(node->reached_since)) {
         node->reached_since = sim_now(w->sim);
     }
     /* node->needless is set only here, and also applies to newer snapshots that are offered during
      * the fetch */
     if (fetches && !node->fetches) {
-        uint64_t since = node->reached_since > w->connected_at ? node->reached_since
-                                                               : w->connected_at;
-        node->needless = node->reached_since && sim_now(w->sim) - since > 2 * ENV_S
+        struct duration since = time_max(node->reached_since, w->connected_at);
+        node->needless = time_is_set(node->reached_since) &&
+                                 time_gt(time_sub(sim_now(w->sim), since), SECONDS(2))
                              ? node->committed
                              : 0;
     }
@@ -346,7 +347,9 @@ void cluster_check_ack(void *arg, size_t txns, const char *how)
 {
     struct world *w = arg;
     const struct history_txn *t = txns ? &w->history->txns[txns - 1] : nullptr;
-    uint64_t sent = sim_now(w->sim) > LEAST_LATENCY ? sim_now(w->sim) - LEAST_LATENCY : 0;
+    struct duration sent = time_gt(sim_now(w->sim), LEAST_LATENCY)
+                               ? time_sub(sim_now(w->sim), LEAST_LATENCY)
+                               : DURATION_ZERO;
     if (t && !ledger_has(w->ledger, t->file, t->end, sent)) {
         char text[600];
         ledger_print(w->ledger, t->file, t->end, text, sizeof text);
@@ -356,8 +359,8 @@ void cluster_check_ack(void *arg, size_t txns, const char *how)
                  txns, w->history->files[t->file]->name, t->end, how, text);
     }
     if (txns > w->acked) {
-        uint64_t pause = sim_now(w->sim) - w->acked_at;
-        w->longest_pause = pause > w->longest_pause ? pause : w->longest_pause;
+        struct duration pause = time_sub(sim_now(w->sim), w->acked_at);
+        w->longest_pause = time_max(pause, w->longest_pause);
         w->acked_at = sim_now(w->sim);
         w->acked = txns;
     }

@@ -14,7 +14,7 @@
 #include <string.h>
 
 constexpr int PATH_SIZE = 128;
-constexpr int ELECTION_S = 15;
+constexpr struct duration ELECTION_LIMIT = SECONDS(15);
 constexpr int REPAIR_S = 120;
 
 struct roles { /* numbers of the nodes */
@@ -145,7 +145,7 @@ bool cluster_is_repaired(struct world *w)
 static void expect(struct world *w, bool (*done)(struct world *w), unsigned seconds,
                    const char *what)
 {
-    if (!world_until(w, done, seconds * ENV_S)) {
+    if (!world_until(w, done, SECONDS(seconds))) {
         sim_fail(w->sim, "expected within %u s: %s", seconds, what);
     }
 }
@@ -165,14 +165,14 @@ static void kill_node(struct world *w, size_t i)
 static void restart_node(struct world *w, size_t i)
 {
     sim_crash(w->node_hosts[i], cluster_any_crash(w));
-    world_run(w, 500 * ENV_MS);
+    world_run(w, MILLISECONDS(500));
     cluster_start_again(w, i);
 }
 
 /* The lead may move at any time, so this is asked just before it matters. */
 static struct roles find_roles(struct world *w, size_t third)
 {
-    expect(w, has_leader, ELECTION_S, "a leader");
+    expect(w, has_leader, duration_s(ELECTION_LIMIT), "a leader");
     size_t leader = world_leader(w)->number;
     third = third == leader ? (third + 1) % 3 : third;
     return (struct roles){leader, 3 - leader - third, third};
@@ -196,7 +196,7 @@ static void damage_one_of_two_holders(struct world *w, bool has_marker)
      * the last entry has to be a transaction. */
     for (bool has_evidence = has_marker; !has_evidence;) {
         uint64_t index = cluster_state(w->nodes[r.leader].cluster)->index;
-        world_run(w, ENV_S);
+        world_run(w, SECONDS(1));
         r = find_roles(w, r.third);
         has_evidence = cluster_state(w->nodes[r.leader].cluster)->index == index;
         if (!has_evidence) {
@@ -205,9 +205,9 @@ static void damage_one_of_two_holders(struct world *w, bool has_marker)
         }
     }
     kill_node(w, r.leader);
-    world_run(w, ENV_MS / 10);
+    world_run(w, MICROSECONDS(100));
     kill_node(w, r.holder);
-    world_run(w, 500 * ENV_MS);
+    world_run(w, MILLISECONDS(500));
     if (rng_chance(w->rng, 50)) {
         forget_last_write(w, r.holder);
     } else {
@@ -221,10 +221,10 @@ static void damage_one_of_two_holders(struct world *w, bool has_marker)
     cluster_start_again(w, r.third);
     for (int starts = 0; starts < 3; starts++) {
         cluster_start_again(w, r.holder);
-        world_run(w, 5 * ENV_S);
+        world_run(w, SECONDS(5));
         sim_crash_after(w->node_hosts[r.holder], 0, SIM_KILL);
         sim_crash(w->node_hosts[r.holder], starts ? cluster_any_crash(w) : SIM_KILL);
-        world_run(w, 500 * ENV_MS);
+        world_run(w, MILLISECONDS(500));
     }
 }
 
@@ -235,18 +235,18 @@ static void damage_holder_after_power_cut(struct world *w)
     struct roles r = commit_without_third(w);
     sim_crash(w->node_hosts[r.leader], SIM_POWER);
     sim_crash(w->node_hosts[r.holder], SIM_POWER);
-    world_run(w, 500 * ENV_MS);
+    world_run(w, MILLISECONDS(500));
     damage_end_of_log(w, r.holder, false);
     cluster_start_again(w, r.third);
     cluster_start_again(w, r.holder);
-    world_run(w, 8 * ENV_S);
+    world_run(w, SECONDS(8));
 }
 
 static void damage_while_third_is_down(struct world *w)
 {
     struct roles r = commit_without_third(w);
     kill_node(w, r.holder);
-    world_run(w, rng_between(w->rng, 200 * ENV_MS, 4 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(200), SECONDS(4)));
     damage_end_of_log(w, r.holder, true);
     cluster_start_again(w, r.holder);
     commit_some(w);
@@ -257,7 +257,7 @@ static void damage_after_clean_stop(struct world *w)
 {
     struct roles r = find_roles(w, (size_t)rng_below(w->rng, 3));
     sim_stop(w->node_hosts[r.holder]);
-    world_run(w, 5 * ENV_S);
+    world_run(w, SECONDS(5));
     size_t leader = find_roles(w, r.holder).leader;
     kill_node(w, leader);
     damage_end_of_log(w, r.holder, true);
@@ -267,7 +267,7 @@ static void damage_after_clean_stop(struct world *w)
 
 static bool watched_is_writing(struct world *w)
 {
-    return rio_write_age(w->nodes[w->watched].cluster->rio) > 0;
+    return time_is_set(rio_write_age(w->nodes[w->watched].cluster->rio));
 }
 
 static void tear_last_write(struct world *w)
@@ -275,8 +275,8 @@ static void tear_last_write(struct world *w)
     struct roles r = find_roles(w, (size_t)rng_below(w->rng, 3));
     source_sim_commit(w->source, HISTORY_ROWS, 300000);
     w->watched = r.holder;
-    world_until(w, watched_is_writing, ENV_S);
-    world_run(w, ENV_MS / 10);
+    world_until(w, watched_is_writing, SECONDS(1));
+    world_run(w, MICROSECONDS(100));
     sim_crash(w->node_hosts[r.holder], SIM_POWER);
     sim_crash(w->node_hosts[r.leader], SIM_POWER);
     restart_node(w, r.holder);
@@ -286,17 +286,17 @@ static void tear_last_write(struct world *w)
 /* The two damaged nodes have to wait for the third, and then to elect it. */
 static void damage_two_logs(struct world *w)
 {
-    world_run(w, ENV_S);
+    world_run(w, SECONDS(1));
     struct roles r = find_roles(w, (size_t)rng_below(w->rng, 3));
     for (size_t i = 0; i < 3; i++) {
         kill_node(w, i);
     }
-    world_run(w, 500 * ENV_MS);
+    world_run(w, MILLISECONDS(500));
     damage_end_of_log(w, r.leader, true);
     damage_end_of_log(w, r.holder, true);
     cluster_start_again(w, r.leader);
     cluster_start_again(w, r.holder);
-    world_run(w, 6 * ENV_S);
+    world_run(w, SECONDS(6));
 }
 
 static void damage_any_file(struct world *w, bool while_running)
@@ -314,7 +314,7 @@ static void damage_any_file(struct world *w, bool while_running)
     if (!while_running) {
         sim_crash(w->node_hosts[i], cluster_any_crash(w));
     }
-    world_run(w, 300 * ENV_MS);
+    world_run(w, MILLISECONDS(300));
     struct choice file = choose_file(w->node_hosts[i], kind[0], kind[1], w->rng);
     if (file.path[0] && !sim_host_read_part(w->node_hosts[i], file.path, 0, true, &b, &size) &&
         b.len) {
@@ -322,7 +322,7 @@ static void damage_any_file(struct world *w, bool while_running)
     }
     cluster_start_again(w, i);
     commit_some(w);
-    world_run(w, 12 * ENV_S);
+    world_run(w, SECONDS(12));
     expect(w, cluster_is_repaired, REPAIR_S, "the node repairs the damage");
     restart_node(w, i);
     expect(w, cluster_is_repaired, REPAIR_S, "the node returns");
@@ -342,7 +342,7 @@ void cluster_damage_stories(struct world *w)
     snprintf(w->move, sizeof w->move, "SET GLOBAL holdfast_scrub_interval = 2");
     admin_sim_start(w->mover);
     expect(w, mover_is_done, 60, "the setting is stored");
-    world_run(w, 3 * ENV_S);
+    world_run(w, SECONDS(3));
     for (int stories = 0; stories < 3; stories++) {
         commit_some(w);
         cluster_purge(w);
@@ -359,7 +359,7 @@ void cluster_damage_stories(struct world *w)
         default: damage_any_file(w, story == 6);
         }
         cluster_heal(w);
-        world_run(w, 2 * ENV_S);
+        world_run(w, SECONDS(2));
         expect(w, cluster_is_repaired, REPAIR_S, "all nodes repair their damage");
     }
 }
@@ -390,11 +390,11 @@ void cluster_lose_commits(struct world *w)
     struct roles r = find_roles(w, (size_t)rng_below(w->rng, 3));
     kill_node(w, r.third);
     kill_node(w, r.holder);
-    world_run(w, 200 * ENV_MS);
+    world_run(w, MILLISECONDS(200));
     struct disk *image = sim_keep_image(w->node_hosts[r.holder], w->rng);
     cluster_start_again(w, r.holder);
     commit_some(w);
-    world_run(w, ENV_S);
+    world_run(w, SECONDS(1));
     sim_crash(w->db, SIM_POWER);
     for (unsigned i = 0; i < w->n_replicas; i++) {
         sim_crash(w->apps[i], SIM_POWER);
@@ -402,18 +402,18 @@ void cluster_lose_commits(struct world *w)
     kill_node(w, r.leader);
     kill_node(w, r.holder);
     /* sim_run from here on, because the invariants do not hold any more */
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     sim_set_back(w->node_hosts[r.holder], image);
     cluster_start_again(w, r.holder);
     cluster_start_again(w, r.third);
-    sim_run(w->sim, ELECTION_S * ENV_S);
+    sim_run(w->sim, ELECTION_LIMIT);
     cluster_start_again(w, r.leader);
     w->watched = r.leader;
-    if (!sim_run_until(w->sim, has_alarm_about_watched, w, 30 * ENV_S)) {
+    if (!sim_run_until(w->sim, has_alarm_about_watched, w, SECONDS(30))) {
         sim_fail(w->sim, "node%zu has commits that the cluster lacks, and there is no alarm",
                  r.leader + 1);
     }
-    sim_run(w->sim, 5 * ENV_S);
+    sim_run(w->sim, SECONDS(5));
     struct sim_host *host = w->node_hosts[r.leader];
     const struct history_txn *last = &w->history->txns[w->history->n_txns - 1];
     LOCAL_STR(name) = mem_printf("1.%s.%llu", w->history->files[last->file]->name,

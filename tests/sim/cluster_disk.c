@@ -44,15 +44,15 @@ void cluster_bad_disk(struct world *w)
     if (rng_chance(w->rng, 30)) { /* the fault happens while it starts */
         w->node_crashes++;
         sim_crash(host, cluster_any_crash(w));
-        world_run(w, rng_between(w->rng, ENV_MS, 100 * ENV_MS));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(100)));
         cluster_start_again(w, i);
     }
-    world_run(w, rng_between(w->rng, 10 * ENV_MS, 3 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(10), SECONDS(3)));
     fault_check_told(host);
     /* the operator starts it too early: the disk is still bad */
     if (!sim_host_process(host) && rng_chance(w->rng, 30)) {
         cluster_start_again(w, i);
-        world_run(w, rng_between(w->rng, 10 * ENV_MS, ENV_S));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(10), SECONDS(1)));
         fault_check_told(host);
     }
     w->faults += sim_struck(host)->times > 0;
@@ -60,7 +60,7 @@ void cluster_bad_disk(struct world *w)
     if (rng_chance(w->rng, 40)) { /* a loss of power loses what a failed sync did not save */
         w->node_crashes++;
         sim_crash(host, SIM_POWER);
-        world_run(w, rng_between(w->rng, ENV_MS, 100 * ENV_MS));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(100)));
     }
     w->nodes[i].may_fail = false;
     cluster_start_again(w, i);
@@ -89,11 +89,11 @@ void cluster_rot(struct world *w)
     }
     if (rng_chance(w->rng, 50)) {
         sim_stop(host);
-        world_run(w, 2 * ENV_S);
+        world_run(w, SECONDS(2));
     }
     w->node_crashes++;
     sim_crash(host, cluster_any_crash(w));
-    world_run(w, rng_between(w->rng, ENV_MS, 100 * ENV_MS));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(100)));
     rot_strike(host, &rot);
     bool is_log = strstr(rot.path, "/wal-");
     if (is_log && may_lose_entries) {
@@ -105,7 +105,7 @@ void cluster_rot(struct world *w)
     w->nodes[i].may_fail = true;
     sim_forget_words(host);
     cluster_start_again(w, i);
-    world_run(w, rng_between(w->rng, 100 * ENV_MS, 4 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(100), SECONDS(4)));
     if (rot.done && !sim_host_process(host) && is_refused(host)) {
         rot_mend(host, &rot);
     } else if (rot.done && !sim_host_process(host)) {
@@ -117,12 +117,12 @@ void cluster_rot(struct world *w)
     } else if (rot.done && rot_is_there(host, &rot) && strstr(rot.path, "/binlog/1/mysql-bin") &&
                !strstr(rot.path, ".index")) {
         sim_crash(host, SIM_KILL);
-        world_run(w, 10 * ENV_MS);
+        world_run(w, MILLISECONDS(10));
         rot_mend(host, &rot);
     }
     w->nodes[i].may_fail = false;
     cluster_start_again(w, i);
-    if (is_log && may_lose_entries && !world_until(w, cluster_is_repaired, 300 * ENV_S)) {
+    if (is_log && may_lose_entries && !world_until(w, cluster_is_repaired, SECONDS(300))) {
         sim_fail(w->sim, "node%zu has not repaired its log", i + 1);
     }
 }

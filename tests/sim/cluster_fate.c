@@ -21,8 +21,9 @@
 /* A killed leader is replaced quickly, because the others see its connections close. If the leader
  * just becomes silent, it takes 1000 to 2000 ms, and longer if one election is not enough. */
 constexpr int ROLE_TRIES = 4; /* maximum number of orders that make a standby a voter again */
-constexpr int ROLE_S = 30;    /* longest wait after each order, s */
-constexpr int DEAD_MS = 600;  /* after this time a killed leader must have been replaced */
+constexpr struct duration ROLE_TIME = SECONDS(30); /* longest wait after each order, s */
+/* after this time a killed leader must have been replaced */
+constexpr struct duration DEAD_TIME = MILLISECONDS(600);
 /* the same for a leader that was cut off; its last messages may arrive late */
 constexpr int SILENT_MS = 2400;
 /* FATES: number of cases in cluster_misfortune. TRANSFER_SECONDS: longest wait after each
@@ -36,9 +37,10 @@ enum sim_crash cluster_any_crash(struct world *w)
     return rng_chance(w->rng, 60) ? SIM_POWER : SIM_KILL;
 }
 
-static uint64_t choose_pause(struct world *w)
+static struct duration choose_pause(struct world *w)
 {
-    return rng_between(w->rng, ENV_MS, rng_chance(w->rng, 25) ? 5 * ENV_S : 300 * ENV_MS);
+    return rng_duration(w->rng, MILLISECONDS(1),
+                        rng_chance(w->rng, 25) ? SECONDS(5) : MILLISECONDS(300));
 }
 
 /* Chooses a node. The leader is chosen more often than the others. */
@@ -73,10 +75,10 @@ static void crash_node(struct world *w, size_t i)
     w->node_crashes++;
     if (rng_chance(w->rng, 15)) {
         sim_stop(host); /* an orderly end */
-        world_run(w, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
     } else if (rng_chance(w->rng, 50)) {
         sim_crash_after(host, rng_between(w->rng, 1, 60), kind);
-        world_run(w, rng_between(w->rng, 10 * ENV_MS, ENV_S));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(10), SECONDS(1)));
         sim_crash_after(host, 0, kind);
     }
     sim_crash(host, kind);
@@ -91,7 +93,7 @@ static void crash_one_node(struct world *w)
     if (rng_chance(w->rng, 30)) { /* and once more, while it starts */
         w->node_crashes++;
         sim_crash_after(w->node_hosts[i], rng_between(w->rng, 1, 40), cluster_any_crash(w));
-        world_run(w, ENV_S);
+        world_run(w, SECONDS(1));
         sim_crash_after(w->node_hosts[i], 0, SIM_KILL);
         cluster_start_again(w, i);
     }
@@ -105,7 +107,7 @@ static void crash_several_nodes(struct world *w, bool all)
             w->node_crashes++;
             sim_crash(w->node_hosts[i], cluster_any_crash(w));
             if (!at_once) {
-                world_run(w, rng_between(w->rng, 1, 300 * ENV_MS));
+                world_run(w, rng_duration(w->rng, NANOSECONDS(1), MILLISECONDS(300)));
             }
         }
     }
@@ -114,7 +116,7 @@ static void crash_several_nodes(struct world *w, bool all)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         cluster_start_again(w, (first + i) % w->n_nodes);
         if (rng_chance(w->rng, 50)) {
-            world_run(w, rng_between(w->rng, 1, 2 * ENV_S));
+            world_run(w, rng_duration(w->rng, NANOSECONDS(1), SECONDS(2)));
         }
     }
 }
@@ -126,7 +128,7 @@ static void crash_source_or_replica(struct world *w)
     w->source_crashes += host == w->db;
     if (rng_chance(w->rng, 30)) {
         sim_stop(host);
-        world_run(w, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
     }
     sim_crash(host, cluster_any_crash(w));
     world_run(w, choose_pause(w));
@@ -212,7 +214,8 @@ static void partition_network(struct world *w)
     case 1: cut_hosts(w, choose_host(w), w->db, rng_chance(w->rng, 40)); break;
     default: isolate_node(w);
     }
-    world_run(w, rng_between(w->rng, ENV_MS, rng_chance(w->rng, 40) ? 8 * ENV_S : 1500 * ENV_MS));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1),
+                              rng_chance(w->rng, 40) ? SECONDS(8) : MILLISECONDS(1500)));
     if (rng_chance(w->rng, 30)) { /* a node crashes meanwhile */
         size_t i = cluster_any_node(w);
         crash_node(w, i);
@@ -231,7 +234,7 @@ static void reset_connections(struct world *w)
             sim_reset(w->sim, a, b);
             w->connected_at = sim_now(w->sim);
         }
-        world_run(w, rng_between(w->rng, 1, 50 * ENV_MS));
+        world_run(w, rng_duration(w->rng, NANOSECONDS(1), MILLISECONDS(50)));
     }
 }
 
@@ -240,17 +243,17 @@ static void reset_connections(struct world *w)
 static void slow_something_down(struct world *w)
 {
     if (rng_chance(w->rng, 30)) {
-        uint64_t most = rng_between(w->rng, 1, 80) * ENV_MS;
-        sim_latency(w->sim, 50 * ENV_MS / 1000, most);
-        world_run(w, rng_between(w->rng, 10 * ENV_MS, 4 * ENV_S));
-        sim_latency(w->sim, 50 * ENV_MS / 1000, 300 * ENV_MS / 1000);
+        struct duration most = MILLISECONDS(rng_between(w->rng, 1, 80));
+        sim_latency(w->sim, MICROSECONDS(50), most);
+        world_run(w, rng_duration(w->rng, MILLISECONDS(10), SECONDS(4)));
+        sim_latency(w->sim, MICROSECONDS(50), MICROSECONDS(300));
         return;
     }
     size_t i = cluster_any_node(w);
     sim_note(w->sim, "slow disk of node%zu", i + 1);
     sim_slow_disk(w->node_hosts[i],
                   (unsigned)rng_between(w->rng, 2, rng_chance(w->rng, 30) ? 2000 : 50));
-    world_run(w, rng_between(w->rng, 10 * ENV_MS, 3 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(10), SECONDS(3)));
     if (rng_chance(w->rng, 50)) {
         /* the slow node loses what it has not written yet, or it becomes the leader meanwhile */
         crash_node(w, cluster_any_node(w));
@@ -265,11 +268,12 @@ static void slow_something_down(struct world *w)
 /* The lead moves away from a hung disk, while the old leader's writes are still to come. */
 static void hang_disks(struct world *w)
 {
-    uint64_t ns = rng_between(w->rng, 100 * ENV_MS, 5 * ENV_S), first = rng_between(w->rng, 1, ns);
+    struct duration duration = rng_duration(w->rng, MILLISECONDS(100), SECONDS(5)),
+                    first = rng_duration(w->rng, NANOSECONDS(1), duration);
     for (uint64_t n = rng_between(w->rng, 1, 2); n > 0; n--) {
         size_t i = cluster_any_node(w);
         sim_note(w->sim, "the disk of node%zu hangs", i + 1);
-        sim_hang_disk(w->node_hosts[i], ns);
+        sim_hang_disk(w->node_hosts[i], duration);
     }
     world_run(w, first);
     size_t crashed = cluster_any_node(w);
@@ -277,7 +281,7 @@ static void hang_disks(struct world *w)
         w->node_crashes++;
         sim_crash(w->node_hosts[crashed], cluster_any_crash(w));
     }
-    world_run(w, ns - first + 1);
+    world_run(w, time_add(time_sub(duration, first), NANOSECONDS(1)));
     cluster_start_again(w, crashed);
 }
 
@@ -286,10 +290,13 @@ static void move_nodes_apart(struct world *w)
 {
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_host_distance(w->node_hosts[i],
-                          rng_chance(w->rng, 50) ? rng_between(w->rng, ENV_MS, 75 * ENV_MS) : 0);
+                          rng_chance(w->rng, 50)
+                              ? rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(75))
+                              : DURATION_ZERO);
     }
     source_sim_commit(w->source, HISTORY_ROWS, (size_t)rng_between(w->rng, 1000, 3000000));
-    world_run(w, rng_between(w->rng, ENV_MS, rng_chance(w->rng, 30) ? 8 * ENV_S : 300 * ENV_MS));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1),
+                              rng_chance(w->rng, 30) ? SECONDS(8) : MILLISECONDS(300)));
     switch (rng_below(w->rng, 3)) {
     case 0: reset_connections(w); break;
     case 1: partition_network(w); break;
@@ -297,10 +304,10 @@ static void move_nodes_apart(struct world *w)
     }
     world_run(w, choose_pause(w));
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_host_distance(w->node_hosts[i], 0);
+        sim_host_distance(w->node_hosts[i], DURATION_ZERO);
     }
     /* the nodes' timers follow the distance that they have measured, so let them measure anew */
-    world_run(w, 2500 * ENV_MS);
+    world_run(w, MILLISECONDS(2500));
 }
 
 static void change_wall_clock(struct world *w)
@@ -352,8 +359,8 @@ static bool cluster_is_healthy(struct world *w)
         }
         size_t n = cluster_infos(c, infos, CLUSTER_MEMBERS_MAX);
         for (size_t k = 0; k < n; k++) {
-            if (!infos[k].up ||
-                (!infos[k].self && (!infos[k].reported || infos[k].age > 1100 * ENV_MS))) {
+            if (!infos[k].up || (!infos[k].self && (!infos[k].reported ||
+                                                    time_gt(infos[k].age, MILLISECONDS(1100))))) {
                 return false;
             }
         }
@@ -362,13 +369,13 @@ static bool cluster_is_healthy(struct world *w)
 }
 
 /* If the cluster was healthy when it lost its leader, it must have a new one in time. */
-static void check_time_without_leader(struct world *w, bool healthy, uint64_t since,
+static void check_time_without_leader(struct world *w, bool healthy, struct duration since,
                                       unsigned most_ms, const char *how)
 {
-    uint64_t now = sim_now(w->sim), pause = now > since ? now - since : 0;
-    if (healthy && pause > most_ms * ENV_MS) {
+    struct duration now = sim_now(w->sim), pause = time_diff_or_zero(now, since);
+    if (healthy && time_gt(pause, MILLISECONDS(most_ms))) {
         sim_fail(w->sim, "node%zu led and %s: for %" PRIu64 " ms nobody else led, %u are allowed",
-                 w->deposed + 1, how, (uint64_t)(pause / ENV_MS), most_ms);
+                 w->deposed + 1, how, duration_ms(pause), most_ms);
     }
 }
 
@@ -388,9 +395,9 @@ static void cut_leader_off(struct world *w)
         }
     }
     if (leader && to_the_moment) {
-        uint64_t since = sim_now(w->sim);
+        struct duration since = sim_now(w->sim);
         w->deposed = leader->number;
-        world_until(w, new_node_leads, 5 * ENV_S);
+        world_until(w, new_node_leads, SECONDS(5));
         check_time_without_leader(w, silent, since, SILENT_MS, "was cut off");
         for (unsigned i = 0; i < w->n_nodes; i++) {
             sim_slow_disk(w->node_hosts[i],
@@ -400,10 +407,10 @@ static void cut_leader_off(struct world *w)
                               : 300);
         }
     } else {
-        world_run(w, rng_between(w->rng, 900 * ENV_MS, 2200 * ENV_MS));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(900), MILLISECONDS(2200)));
     }
     cluster_heal_network(w);
-    world_run(w, rng_between(w->rng, ENV_MS, ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(1)));
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_slow_disk(w->node_hosts[i], 1);
     }
@@ -420,7 +427,7 @@ static bool leader_has_part_of_txn(struct world *w)
 static void crash_leader_inside_txn(struct world *w)
 {
     source_sim_commit(w->source, HISTORY_ROWS, (size_t)rng_between(w->rng, 2000000, 5000000));
-    if (world_until(w, leader_has_part_of_txn, 2 * ENV_S)) {
+    if (world_until(w, leader_has_part_of_txn, SECONDS(2))) {
         size_t i = world_leader(w)->number;
         w->node_crashes++;
         sim_crash(w->node_hosts[i], cluster_any_crash(w));
@@ -436,21 +443,23 @@ static void kill_leader(struct world *w)
     struct world_node *leader = world_leader(w);
     bool healthy = cluster_is_healthy(w);
     if (leader) {
-        uint64_t pause = choose_pause(w), since = sim_now(w->sim);
+        struct duration pause = choose_pause(w), since = sim_now(w->sim);
         size_t i = w->deposed = leader->number;
         w->node_crashes++;
         sim_crash(w->node_hosts[i], SIM_KILL);
         /* When the last node has heard that its connection to the leader has ended. The message may
          * be lost and sent again. */
-        uint64_t told = since;
+        struct duration told = since;
         for (size_t k = 0; k < w->n_nodes; k++) {
-            uint64_t last = sim_told_last(w->sim, w->node_hosts[k]);
-            told = k != i && last > told ? last : told;
+            struct duration last = sim_told_last(w->sim, w->node_hosts[k]);
+            told = k != i && time_gt(last, told) ? last : told;
         }
-        if (healthy && pause > DEAD_MS * ENV_MS) {
+        if (healthy && time_gt(pause, DEAD_TIME)) {
             world_until(w, new_node_leads, pause);
-            check_time_without_leader(w, true, told, DEAD_MS, "was killed");
-            pause = since + pause > sim_now(w->sim) ? since + pause - sim_now(w->sim) : 0;
+            check_time_without_leader(w, true, told, duration_ms(DEAD_TIME), "was killed");
+            pause = time_gt(time_add(since, pause), sim_now(w->sim))
+                        ? time_sub(time_add(since, pause), sim_now(w->sim))
+                        : DURATION_ZERO;
         }
         world_run(w, pause);
         cluster_start_again(w, i);
@@ -495,7 +504,7 @@ static void request_transfer(struct world *w)
                              : w->moved_after;
     }
     sim_crash(w->tool2, SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     admin_sim_again(w->mover);
     admin_sim_start(w->mover);
 }
@@ -506,14 +515,14 @@ static void request_transfer(struct world *w)
 static void try_transfer(struct world *w)
 {
     bool planned = rng_chance(w->rng, 50) && !w->members &&
-                   world_until(w, nodes_are_level, 5 * ENV_S),
+                   world_until(w, nodes_are_level, SECONDS(5)),
          moved = false;
     w->moved_to = (size_t)rng_below(w->rng, w->n_nodes);
     w->transfers++;
     snprintf(w->move, sizeof w->move, "ALTER CLUSTER LEADER %" PRIu64, w->nodes[w->moved_to].id);
     for (unsigned i = 0; planned && i < TRANSFER_TRIES && !moved; i++) {
         request_transfer(w);
-        moved = world_until(w, target_leads, TRANSFER_SECONDS * ENV_S);
+        moved = world_until(w, target_leads, SECONDS(TRANSFER_SECONDS));
     }
     w->planned += planned;
     if (planned && !moved) {
@@ -524,7 +533,7 @@ static void try_transfer(struct world *w)
     }
     if (!planned) {
         request_transfer(w);
-        world_run(w, rng_between(w->rng, ENV_MS, 200 * ENV_MS));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(200)));
         size_t i = rng_chance(w->rng, 50) ? w->moved_to : cluster_any_node(w);
         if (rng_chance(w->rng, 60)) {
             crash_node(w, i);
@@ -567,7 +576,7 @@ static bool demoted_is_voter(struct world *w)
 static void request_role(struct world *w, const char *verb)
 {
     sim_crash(w->tool2, SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     snprintf(w->move, sizeof w->move, "ALTER CLUSTER %s MEMBER %" PRIu64, verb, w->demoted);
     admin_sim_again(w->mover);
     admin_sim_start(w->mover);
@@ -582,9 +591,9 @@ static void demote_and_promote(struct world *w)
         w->demoted = cluster_any_node(w) + 1;
         request_role(w, "DEMOTE");
         if (rng_chance(w->rng, 50)) {
-            world_until(w, demoted_is_standby, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+            world_until(w, demoted_is_standby, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
         } else {
-            world_run(w, rng_between(w->rng, ENV_MS, 20 * ENV_MS));
+            world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(20)));
         }
         w->changes += demoted_is_standby(w);
     }
@@ -595,7 +604,7 @@ static void demote_and_promote(struct world *w)
         cluster_start_again(w, i);
     }
     request_role(w, "PROMOTE");
-    if (world_until(w, demoted_is_voter, all ? 10 * ENV_S : ENV_S)) {
+    if (world_until(w, demoted_is_voter, all ? SECONDS(10) : SECONDS(1))) {
         w->demoted = 0;
     }
     sim_crash(w->tool2, SIM_KILL);
@@ -607,8 +616,7 @@ void cluster_settle_role(struct world *w)
     for (unsigned i = 0; w->demoted && !voter && i < ROLE_TRIES; i++) {
         /* the leader may still change, and then the order is lost */
         request_role(w, "PROMOTE");
-        voter = world_until(w, demoted_is_voter, ROLE_S * ENV_S) ||
-                demoted_has_role(w, CLUSTER_VOTER);
+        voter = world_until(w, demoted_is_voter, ROLE_TIME) || demoted_has_role(w, CLUSTER_VOTER);
         sim_crash(w->tool2, SIM_KILL);
     }
     if (w->demoted && !voter) {

@@ -16,10 +16,12 @@ constexpr int RAFT_COMMAND_TYPE = 1;
 
 #define LOG_DIR "/data/raft"
 
-struct ledger_entry {       /* an entry in the log of one node */
-    uint64_t term, durable; /* durable: since when the entry has been safe; UINT64_MAX: it is not */
-    bool bytes;             /* it has the bytes [begin, end) of a binlog file */
-    size_t file;            /* index in the source's history */
+struct ledger_entry { /* an entry in the log of one node */
+    uint64_t term;
+    /* durable: since when the entry has been safe; UINT64_MAX: it is not */
+    struct duration durable;
+    bool bytes;  /* it has the bytes [begin, end) of a binlog file */
+    size_t file; /* index in the source's history */
     uint64_t begin, end;
 };
 
@@ -84,7 +86,8 @@ static void ledger_read_entry(const struct ledger *l, const uint8_t *data, size_
 }
 
 static void ledger_take_record(const struct ledger *l, struct node_log *log,
-                               const struct wal_head *head, const uint8_t *data, uint64_t durable)
+                               const struct wal_head *head, const uint8_t *data,
+                               struct duration durable)
 {
     if (head->index <= log->n) { /* the new record replaces or truncates the end of the log */
         log->n = head->index ? (size_t)head->index - 1 : 0;
@@ -105,7 +108,7 @@ static void ledger_take_record(const struct ledger *l, struct node_log *log,
 
 /* Takes the records of one write. */
 static void ledger_take_write(const struct ledger *l, struct node_log *log, const uint8_t *bytes,
-                              size_t n, uint64_t durable)
+                              size_t n, struct duration durable)
 {
     struct cur c = cur_of(bytes, n);
     struct wal_head head;
@@ -133,7 +136,7 @@ static void ledger_take_write(const struct ledger *l, struct node_log *log, cons
 }
 
 void ledger_write(struct ledger *l, struct sim_host *host, const char *path, const void *data,
-                  size_t n, uint64_t at, uint64_t durable)
+                  size_t n, uint64_t at, struct duration durable)
 {
     if (strncmp(path, LOG_DIR "/", sizeof LOG_DIR) != 0 || at < ENV_BLOCK) {
         return;
@@ -169,7 +172,7 @@ static void ledger_take_reset(struct reading *r, uint64_t index)
     }
     /* their terms are unknown until ledger_installed is called */
     for (log->n = known; log->n < n; log->n++) {
-        log->entries[log->n] = (struct ledger_entry){.durable = UINT64_MAX};
+        log->entries[log->n] = (struct ledger_entry){.durable = DURATION_MAX};
     }
 }
 
@@ -235,7 +238,8 @@ void ledger_started(struct ledger *l, size_t node)
     disk_list(sim_host_disk(log->host), LOG_DIR, ledger_read_segment, &r);
     for (size_t i = 0; i < log->n && i < n; i++) {
         /* the entry was durable before the start, so the earlier time remains */
-        if (before[i].term == log->entries[i].term && before[i].durable < log->entries[i].durable) {
+        if (before[i].term == log->entries[i].term &&
+            time_lt(before[i].durable, log->entries[i].durable)) {
             log->entries[i].durable = before[i].durable;
         }
     }
@@ -246,8 +250,8 @@ void ledger_crashed(struct ledger *l, size_t node)
 {
     struct node_log *log = &l->logs[node];
     for (size_t i = 0; i < log->n; i++) {
-        if (log->entries[i].durable > sim_now(l->sim)) {
-            log->entries[i].durable = UINT64_MAX;
+        if (time_gt(log->entries[i].durable, sim_now(l->sim))) {
+            log->entries[i].durable = DURATION_MAX;
         }
     }
 }
@@ -309,32 +313,33 @@ static size_t ledger_find_entry(const struct node_log *log, size_t file, uint64_
     return 0;
 }
 
-static uint64_t ledger_durable_since(const struct ledger_entry *entries, size_t n, size_t index,
-                                     uint64_t term)
+static struct duration ledger_durable_since(const struct ledger_entry *entries, size_t n,
+                                            size_t index, uint64_t term)
 {
-    return index <= n && entries[index - 1].term == term ? entries[index - 1].durable : UINT64_MAX;
+    return index <= n && entries[index - 1].term == term ? entries[index - 1].durable
+                                                         : DURATION_MAX;
 }
 
-static uint64_t ledger_node_since(const struct node_log *log, size_t index, uint64_t term)
+static struct duration ledger_node_since(const struct node_log *log, size_t index, uint64_t term)
 {
-    uint64_t now = ledger_durable_since(log->entries, log->n, index, term),
-             then = ledger_durable_since(log->lost, log->n_lost, index, term);
-    return now < then ? now : then;
+    struct duration now = ledger_durable_since(log->entries, log->n, index, term),
+                    then = ledger_durable_since(log->lost, log->n_lost, index, term);
+    return time_min(now, then);
 }
 
 /* Returns since when a majority has had the entry. UINT64_MAX: no majority has it. */
-static uint64_t ledger_majority_since(const struct ledger *l, size_t index, uint64_t term)
+static struct duration ledger_majority_since(const struct ledger *l, size_t index, uint64_t term)
 {
-    uint64_t best = UINT64_MAX;
+    struct duration best = DURATION_MAX;
     for (size_t k = 0; k < 2; k++) {
         /* did this disk complete a majority when it got the entry? */
         for (size_t i = 0; i < l->n; i++) {
-            uint64_t when = l->votes[k][i] ? ledger_node_since(&l->logs[i], index, term)
-                                           : UINT64_MAX;
+            struct duration when = l->votes[k][i] ? ledger_node_since(&l->logs[i], index, term)
+                                                  : DURATION_MAX;
             size_t n = 0, voters = 0;
-            for (size_t j = 0; j < l->n && when < best; j++) {
+            for (size_t j = 0; j < l->n && time_lt(when, best); j++) {
                 voters += l->votes[k][j];
-                n += l->votes[k][j] && ledger_node_since(&l->logs[j], index, term) <= when;
+                n += l->votes[k][j] && time_le(ledger_node_since(&l->logs[j], index, term), when);
             }
             best = n > voters / 2 ? when : best;
         }
@@ -342,14 +347,15 @@ static uint64_t ledger_majority_since(const struct ledger *l, size_t index, uint
     return best;
 }
 
-static bool ledger_majority_has(const struct ledger *l, size_t index, uint64_t term, uint64_t when)
+static bool ledger_majority_has(const struct ledger *l, size_t index, uint64_t term,
+                                struct duration when)
 {
     const struct ledger_entry *kept = index <= l->n_kept ? &l->kept[index - 1] : nullptr;
-    return ledger_majority_since(l, index, term) <= when ||
-           (kept && kept->term == term && kept->durable <= when);
+    return time_le(ledger_majority_since(l, index, term), when) ||
+           (kept && kept->term == term && time_le(kept->durable, when));
 }
 
-bool ledger_has(const struct ledger *l, size_t file, uint64_t pos, uint64_t when)
+bool ledger_has(const struct ledger *l, size_t file, uint64_t pos, struct duration when)
 {
     for (size_t i = 0; i < l->n; i++) {
         size_t index = ledger_find_entry(&l->logs[i], file, pos);
@@ -372,8 +378,8 @@ static void ledger_keep_committed(struct ledger *l, const struct node_log *log)
         l->room_kept = log->n;
     }
     for (size_t i = 0; i < log->n; i++) {
-        uint64_t when = ledger_majority_since(l, i + 1, log->entries[i].term);
-        if (when <= sim_now(l->sim)) {
+        struct duration when = ledger_majority_since(l, i + 1, log->entries[i].term);
+        if (time_le(when, sim_now(l->sim))) {
             l->kept[i] = log->entries[i];
             l->kept[i].durable = when;
             l->n_kept = l->n_kept > i ? l->n_kept : i + 1;
@@ -433,11 +439,11 @@ void ledger_print(const struct ledger *l, size_t file, uint64_t pos, char *text,
         const struct node_log *log = &l->logs[i];
         size_t index = ledger_find_entry(log, file, pos);
         const struct ledger_entry *e = index ? &log->entries[index - 1] : nullptr;
-        int n = snprintf(text + at, size - at,
-                         "%s%s: last entry %zu, this one %zu of term %" PRIu64
-                         " durable since %" PRId64 " us",
-                         i ? "; " : "", sim_host_name(log->host), log->n, index, e ? e->term : 0,
-                         e && e->durable != UINT64_MAX ? (int64_t)(e->durable / 1000) : -1);
+        int n = snprintf(
+            text + at, size - at,
+            "%s%s: last entry %zu, this one %zu of term %" PRIu64 " durable since %" PRId64 " us",
+            i ? "; " : "", sim_host_name(log->host), log->n, index, e ? e->term : 0,
+            e && !time_eq(e->durable, DURATION_MAX) ? (int64_t)(duration_us(e->durable)) : -1);
         at += n < 0 || (size_t)n >= size - at ? size - at - 1 : (size_t)n;
     }
 }

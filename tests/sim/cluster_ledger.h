@@ -20,7 +20,7 @@ void ledger_free(struct ledger *ledger);
 
 /* Takes a write of a living process (sim_see_writes). */
 void ledger_write(struct ledger *ledger, struct sim_host *host, const char *path, const void *data,
-                  size_t n, uint64_t at, uint64_t durable);
+                  size_t n, uint64_t at, struct duration durable);
 
 /* The node has crashed. Its writes that were not durable may be lost, so they do not count until
  * ledger_started finds them. */
@@ -43,7 +43,7 @@ void ledger_voters(struct ledger *ledger, const bool *votes);
 
 /* Has a majority of the disks had the last byte before this position of the source's files since
  * `when`, in the same log entry? */
-bool ledger_has(const struct ledger *ledger, size_t file, uint64_t pos, uint64_t when);
+bool ledger_has(const struct ledger *ledger, size_t file, uint64_t pos, struct duration when);
 /* the term of the entry on this node's disk; 0: the disk does not have it */
 uint64_t ledger_term(const struct ledger *ledger, size_t node, uint64_t index);
 /* Does a majority of the disks have this entry now? */

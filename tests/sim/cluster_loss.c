@@ -42,9 +42,12 @@ constexpr int SOURCES = 3;
 constexpr int FOLLOWERS = 2; /* replicas that read from the nodes during the whole run */
 constexpr int TEXT = 120;    /* bytes of a statement */
 constexpr int WALL_SECONDS = 1790000000; /* wall clock time in copied transactions */
-constexpr int LEADER_S = 30;             /* longest time until the cluster has a leader again */
-constexpr int SETTLE_S = 200;            /* ... until replicas and nodes have everything */
-constexpr int STALL_S = 300; /* ... until a node is done with what it began on a slow disk */
+/* longest time until the cluster has a leader again */
+constexpr struct duration LEADER_TIME = SECONDS(30);
+/* ... until replicas and nodes have everything */
+constexpr struct duration SETTLE_TIME = SECONDS(200);
+/* ... until a node is done with what it began on a slow disk */
+constexpr struct duration STALL_TIME = SECONDS(300);
 constexpr int IN_USE_OFFSET = EVENT_MAGIC_SIZE + 17; /* place of the in-use bit in a binlog file */
 
 /* the transactions that a replica expects */
@@ -172,18 +175,18 @@ static bool loss_after_event(void *arg)
     return waiting->done && waiting->done(waiting->l);
 }
 
-static bool loss_run_until(struct loss *l, bool (*done)(struct loss *l), uint64_t ns)
+static bool loss_run_until(struct loss *l, bool (*done)(struct loss *l), struct duration duration)
 {
     struct waiting waiting = {l, done};
-    return sim_run_until(l->w.sim, loss_after_event, &waiting, ns);
+    return sim_run_until(l->w.sim, loss_after_event, &waiting, duration);
 }
 
-static void loss_run(struct loss *l, uint64_t ns)
+static void loss_run(struct loss *l, struct duration duration)
 {
-    uint64_t end = sim_now(l->w.sim) + ns;
-    loss_run_until(l, nullptr, ns);
-    if (sim_now(l->w.sim) < end) {
-        sim_run(l->w.sim, end - sim_now(l->w.sim));
+    struct duration end = time_add(sim_now(l->w.sim), duration);
+    loss_run_until(l, nullptr, duration);
+    if (time_lt(sim_now(l->w.sim), end)) {
+        sim_run(l->w.sim, time_sub(end, sim_now(l->w.sim)));
     }
 }
 
@@ -194,8 +197,8 @@ static bool loss_has_leader(struct loss *l)
 
 static void loss_await_leader(struct loss *l)
 {
-    if (!loss_run_until(l, loss_has_leader, LEADER_S * ENV_S)) {
-        sim_fail(l->w.sim, "nobody leads %d s after all was healed", LEADER_S);
+    if (!loss_run_until(l, loss_has_leader, LEADER_TIME)) {
+        sim_fail(l->w.sim, "nobody leads %d s after all was healed", (int)duration_s(LEADER_TIME));
     }
 }
 
@@ -213,14 +216,15 @@ static void loss_inject_fault(struct loss *l)
             sim_cut(w->sim, w->node_hosts[k], w->node_hosts[i]);
         }
         w->cuts++;
-        loss_run(l, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+        loss_run(l, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
         sim_heal_all(w->sim);
         w->connected_at = sim_now(w->sim);
         break;
     default:
         w->node_crashes++;
         sim_crash(w->node_hosts[i], cluster_any_crash(w));
-        loss_run(l, rng_between(w->rng, ENV_MS, rng_chance(w->rng, 30) ? 4 * ENV_S : 300 * ENV_MS));
+        loss_run(l, rng_duration(w->rng, MILLISECONDS(1),
+                                 rng_chance(w->rng, 30) ? SECONDS(4) : MILLISECONDS(300)));
         cluster_start_again(w, i);
     }
 }
@@ -228,7 +232,8 @@ static void loss_inject_fault(struct loss *l)
 static void loss_inject_faults(struct loss *l, unsigned most)
 {
     for (uint64_t n = rng_below(l->w.rng, most + 1); n > 0; n--) {
-        loss_run(l, rng_between(l->w.rng, 1, rng_chance(l->w.rng, 30) ? ENV_S : 100 * ENV_MS));
+        loss_run(l, rng_duration(l->w.rng, NANOSECONDS(1),
+                                 rng_chance(l->w.rng, 30) ? SECONDS(1) : MILLISECONDS(100)));
         loss_inject_fault(l);
     }
 }
@@ -252,10 +257,10 @@ static bool loss_operator_done(struct loss *l)
 static void loss_run_statements(struct loss *l)
 {
     sim_crash(l->tool, SIM_KILL);
-    loss_run(l, ENV_MS);
+    loss_run(l, MILLISECONDS(1));
     admin_sim_again(l->admin);
     admin_sim_start(l->admin);
-    if (!loss_run_until(l, loss_operator_done, 60 * ENV_S)) {
+    if (!loss_run_until(l, loss_operator_done, SECONDS(60))) {
         sim_fail(l->w.sim, "the operator cannot run %s", l->change);
     }
 }
@@ -340,14 +345,14 @@ static void loss_set_up(struct loss *l)
         world_node_start(w, i);
     }
     admin_sim_start(w->admin);
-    if (!loss_run_until(l, loss_set_up_done, 60 * ENV_S)) {
+    if (!loss_run_until(l, loss_set_up_done, SECONDS(60))) {
         sim_fail(w->sim, "the operator did not get his statements through");
     }
     for (unsigned i = 0; i < FOLLOWERS; i++) {
         replica_sim_start(l->followers[i]);
     }
     source_sim_load(w->source, (size_t)rng_between(w->rng, 30, 400));
-    if (!loss_run_until(l, loss_some_acked, 60 * ENV_S)) {
+    if (!loss_run_until(l, loss_some_acked, SECONDS(60))) {
         sim_fail(w->sim, "nothing is acknowledged");
     }
 }
@@ -362,7 +367,7 @@ static void loss_log_own(struct loss *l, struct history *to, uint32_t server_id,
     uint32_t theirs = to->server_id;
     to->server_id = server_id;
     for (uint64_t i = 0; i < n; i++) {
-        history_local(to, first + i, (uint64_t)WALL_SECONDS * 1000000);
+        history_local(to, first + i, wall_time_from_s((uint64_t)WALL_SECONDS));
     }
     to->server_id = theirs;
     l->own += (unsigned)n;
@@ -374,7 +379,8 @@ static void loss_replicate(struct loss *l, struct history *to, const struct hist
 {
     uint8_t uuid[16];
     uint32_t server_id = to->server_id;
-    uint64_t gno = to->next_gno, wall = (uint64_t)WALL_SECONDS * 1000000;
+    uint64_t gno = to->next_gno;
+    struct wall_time wall = wall_time_from_s((uint64_t)WALL_SECONDS);
     memcpy(uuid, to->uuid, sizeof uuid);
     bool logs = to->flavour == FLAVOUR_MARIADB && rng_chance(l->w.rng, 60);
     if (!to->n_files) {
@@ -432,7 +438,7 @@ static size_t loss_choose_part(struct loss *l, size_t held, size_t all)
  * history_put_gtids writes such a head into every third file. */
 static void loss_commit_before_rotation(struct history *h)
 {
-    uint64_t wall = (uint64_t)WALL_SECONDS * 1000000;
+    struct wall_time wall = wall_time_from_s((uint64_t)WALL_SECONDS);
     while (h->n_files % 3 != 2) {
         history_begin_file(h, wall, false);
     }
@@ -476,12 +482,12 @@ static void loss_compensate(struct loss *l, size_t part, size_t held)
                                                .most = held};
     replica_sim_has(l->promoted, part);
     replica_sim_start(l->promoted);
-    if (!loss_run_until(l, loss_promoted_has_all, SETTLE_S * ENV_S)) {
+    if (!loss_run_until(l, loss_promoted_has_all, SETTLE_TIME)) {
         sim_fail(l->w.sim, "a node brings a replica %zu of %zu transactions",
                  replica_sim_received(l->promoted), held);
     }
     sim_crash(l->promoted_host, SIM_KILL);
-    loss_run(l, ENV_MS);
+    loss_run(l, MILLISECONDS(1));
     loss_replicate(l, source_sim_history(next), old, part, held);
     source_sim_start(next);
 }
@@ -493,7 +499,7 @@ static void loss_check_not_followed(struct loss *l, struct source_sim *source, u
 {
     loss_inject_faults(l, 1);
     loss_end_faults(l);
-    loss_run(l, 10 * ENV_S);
+    loss_run(l, SECONDS(10));
     if (source_sim_dumps(source) != dumps || source_sim_acks(source) != acks) {
         sim_fail(l->w.sim,
                  "%s lacks something that the cluster holds, and was asked for %" PRIu64
@@ -529,15 +535,15 @@ static void loss_read_ahead(struct loss *l)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_slow_disk(w->node_hosts[i], slow);
     }
-    loss_run(l, rng_between(w->rng, 100 * ENV_MS, ENV_S));
+    loss_run(l, rng_duration(w->rng, MILLISECONDS(100), SECONDS(1)));
     replica_sim_has(l->early, source_sim_history(loss_source(l))->n_txns);
     replica_sim_start(l->early);
-    loss_run(l, rng_between(w->rng, ENV_S, 6 * ENV_S));
+    loss_run(l, rng_duration(w->rng, SECONDS(1), SECONDS(6)));
     for (unsigned i = 0; i < w->n_nodes; i++) {
         sim_slow_disk(w->node_hosts[i], 1);
     }
     loss_end_faults(l);
-    if (!loss_run_until(l, loss_early_has_all, SETTLE_S * ENV_S)) {
+    if (!loss_run_until(l, loss_early_has_all, SETTLE_TIME)) {
         sim_fail(w->sim, "a replica that was ahead has %zu of %zu transactions",
                  replica_sim_received(l->early), source_sim_history(loss_source(l))->n_txns);
     }
@@ -559,12 +565,12 @@ static void loss_commit_until_death(struct loss *l)
     struct world *w = &l->w;
     struct sim_host *host = l->now ? l->hosts[l->now] : w->db;
     source_sim_load(loss_source(l), source_sim_history(loss_source(l))->n_txns + 500);
-    loss_run(l, rng_between(w->rng, 1, 300 * ENV_MS));
+    loss_run(l, rng_duration(w->rng, NANOSECONDS(1), MILLISECONDS(300)));
     bool cut = rng_chance(w->rng, 60);
     for (unsigned i = 0; cut && i < w->n_nodes; i++) {
         sim_cut(w->sim, host, w->node_hosts[i]);
     }
-    loss_run(l, rng_between(w->rng, 1, 300 * ENV_MS));
+    loss_run(l, rng_duration(w->rng, NANOSECONDS(1), MILLISECONDS(300)));
 }
 
 /* Closes the era of a source that may be dead, cut off, or busy. Sometimes the first attempt is
@@ -599,7 +605,7 @@ static void loss_finish_source_change(struct loss *l, struct sim_host *old)
     loss_take_step(l, "STEP writable");
     loss_take_step(l, "STEP done");
     loss_end_faults(l);
-    loss_run(l, 5 * ENV_S);
+    loss_run(l, SECONDS(5));
     if (source_sim_acked(loss_source(l)) > l->held) {
         sim_fail(l->w.sim, "the old source got ACKs for %zu transactions, but its era has only %zu",
                  source_sim_acked(loss_source(l)), l->held);
@@ -612,7 +618,7 @@ static void loss_fail_over(struct loss *l)
     struct world *w = &l->w;
     char name[16];
     const struct history *old = source_sim_history(loss_source(l));
-    if (!loss_run_until(l, loss_is_followed, SETTLE_S * ENV_S)) {
+    if (!loss_run_until(l, loss_is_followed, SETTLE_TIME)) {
         sim_fail(w->sim, "source %zu is not followed", l->now + 1);
     }
     loss_commit_until_death(l);
@@ -624,11 +630,11 @@ static void loss_fail_over(struct loss *l)
     }
     loss_inject_faults(l, 2);
     loss_end_faults(l);
-    loss_run(l, 2 * ENV_S); /* messages that are on their way arrive, or are lost */
-    if (!loss_run_until(l, loss_all_committed, STALL_S * ENV_S)) {
-        /* STALL_S: a thread that made its file calls on a slow disk is busy for long */
+    loss_run(l, SECONDS(2)); /* messages that are on their way arrive, or are lost */
+    if (!loss_run_until(l, loss_all_committed, STALL_TIME)) {
+        /* STALL_TIME: a thread that made its file calls on a slow disk is busy for long */
         sim_fail(w->sim, "the leader has entries that are not committed %d s after all was healed",
-                 STALL_S);
+                 (int)duration_s(STALL_TIME));
     }
     size_t held = loss_count_held(l, old), part = loss_choose_part(l, held, old->n_txns);
     sim_note(
@@ -701,13 +707,13 @@ static void loss_return_as_replica(struct loss *l, size_t i)
                                       refused);
     replica_sim_has(l->returned[i], h->n_txns);
     replica_sim_start(l->returned[i]);
-    if (refused && !loss_run_until(l, loss_old_was_refused, SETTLE_S * ENV_S)) {
+    if (refused && !loss_run_until(l, loss_old_was_refused, SETTLE_TIME)) {
         sim_fail(
             l->w.sim,
             "an old source with %zu transactions that nobody else has is not refused as a replica",
             h->n_txns - l->common[l->now]);
     }
-    if (!refused && !loss_run_until(l, loss_old_caught_up, SETTLE_S * ENV_S)) {
+    if (!refused && !loss_run_until(l, loss_old_caught_up, SETTLE_TIME)) {
         sim_fail(l->w.sim, "an old source that has to be served got %zu of %zu transactions",
                  replica_sim_received(l->returned[i]), source_sim_history(loss_source(l))->n_txns);
     }
@@ -761,14 +767,14 @@ static void loss_settle(struct loss *l)
 {
     const struct history *h = source_sim_history(loss_source(l));
     loss_end_faults(l);
-    if (!loss_run_until(l, loss_all_received, SETTLE_S * ENV_S)) {
+    if (!loss_run_until(l, loss_all_received, SETTLE_TIME)) {
         sim_fail(
             l->w.sim,
             "%d s after the last misfortune: source %zu has %zu transactions, %zu acknowledged, received by the replicas: %zu %zu",
-            SETTLE_S, l->now + 1, h->n_txns, source_sim_acked(loss_source(l)),
+            (int)duration_s(SETTLE_TIME), l->now + 1, h->n_txns, source_sim_acked(loss_source(l)),
             replica_sim_received(l->followers[0]), replica_sim_received(l->followers[1]));
     }
-    if (!loss_run_until(l, loss_same_states, SETTLE_S * ENV_S)) {
+    if (!loss_run_until(l, loss_same_states, SETTLE_TIME)) {
         sim_fail(l->w.sim, "a node's GTID state is not that of source %zu", l->now + 1);
     }
 }
@@ -828,8 +834,9 @@ static void loss_check_files(struct loss *l, size_t node)
 {
     struct errmsg em = {""};
     int rv = loss_compare_files(l, node, &em);
-    for (unsigned s = 0; rv && s < STALL_S; s++) { /* the node may still be writing */
-        loss_run(l, ENV_S);
+    for (unsigned s = 0; rv && s < duration_s(STALL_TIME);
+         s++) { /* the node may still be writing */
+        loss_run(l, SECONDS(1));
         rv = loss_compare_files(l, node, &em);
     }
     if (rv) {
@@ -861,7 +868,7 @@ void cluster_loss_run(uint64_t seed, const struct world_options *options)
     loss_make_world(&l, seed, options);
     loss_set_up(&l);
     loss_inject_faults(&l, 3);
-    loss_run(&l, rng_between(l.w.rng, 1, 500 * ENV_MS));
+    loss_run(&l, rng_duration(l.w.rng, NANOSECONDS(1), MILLISECONDS(500)));
     loss_end_faults(&l);
     if (rng_chance(l.w.rng, 30)) {
         loss_read_ahead(&l);
@@ -874,7 +881,7 @@ void cluster_loss_run(uint64_t seed, const struct world_options *options)
         }
     }
     loss_settle(&l);
-    loss_run(&l, 3 * ENV_S);
+    loss_run(&l, SECONDS(3));
     for (size_t i = 0; i < l.w.n_nodes; i++) {
         loss_check_files(&l, i);
     }
@@ -885,7 +892,7 @@ void cluster_loss_run(uint64_t seed, const struct world_options *options)
         seed, l.w.n_nodes, flavour_name(l.w.history->flavour), l.now + 1,
         source_sim_history(loss_source(&l))->n_txns, l.lacked, l.ahead, l.tails, l.errants,
         l.earlies, l.own, l.refused, l.w.elections, l.w.node_crashes, l.w.cuts,
-        (uint64_t)(sim_now(l.w.sim) / ENV_S), sim_events(l.w.sim), sim_hash(l.w.sim));
+        duration_s(sim_now(l.w.sim)), sim_events(l.w.sim), sim_hash(l.w.sim));
     fflush(stdout);
     loss_free(&l);
 }

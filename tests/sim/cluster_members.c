@@ -22,11 +22,11 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Seconds to wait: ASK_S: for an answer. PLANS_S: until all plans are carried out. REFUSED_S: until
- * a node with an old disk is refused. */
-constexpr int ASK_S = 3;
-constexpr int PLANS_S = 240;
-constexpr int REFUSED_S = 10;
+/* The time to wait: ASK_TIME: for an answer. PLANS_TIME: until all plans are carried out.
+ * REFUSED_TIME: until a node with an old disk is refused. */
+constexpr struct duration ASK_TIME = SECONDS(3);
+constexpr struct duration PLANS_TIME = SECONDS(240);
+constexpr struct duration REFUSED_TIME = SECONDS(10);
 
 /* ---- after each event ---- */
 
@@ -106,15 +106,15 @@ static bool members_was_told(struct world *w)
     return w->told;
 }
 
-/* Gives a statement to the nodes. Returns true if a node has answered OK within `ns`. */
-static bool members_order(struct world *w, uint64_t ns, const char *fmt, ...)
+/* Gives a statement to the nodes. Returns true if a node has answered OK within `duration`. */
+static bool members_order(struct world *w, struct duration duration, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 
-static bool members_order(struct world *w, uint64_t ns, const char *fmt, ...)
+static bool members_order(struct world *w, struct duration duration, const char *fmt, ...)
 {
     va_list ap;
     sim_crash(w->tool2, SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     va_start(ap, fmt);
     vsnprintf(w->order, sizeof w->order, fmt, ap);
     va_end(ap);
@@ -122,15 +122,16 @@ static bool members_order(struct world *w, uint64_t ns, const char *fmt, ...)
     w->orders_given++;
     admin_sim_again(w->steward);
     admin_sim_start(w->steward);
-    bool ok = world_until(w, members_was_told, ns);
+    bool ok = world_until(w, members_was_told, duration);
     sim_crash(w->tool2, SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     return ok;
 }
 
-static uint64_t members_choose_timeout(struct world *w)
+static struct duration members_choose_timeout(struct world *w)
 {
-    return rng_chance(w->rng, 30) ? rng_between(w->rng, ENV_MS, 50 * ENV_MS) : ASK_S * ENV_S;
+    return rng_chance(w->rng, 30) ? rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(50))
+                                  : ASK_TIME;
 }
 
 static bool members_watched_is_dead(struct world *w)
@@ -162,7 +163,7 @@ static void members_restart_others(struct world *w, size_t i)
             sim_stop(w->node_hosts[k]);
         }
     }
-    world_run(w, 3 * ENV_S);
+    world_run(w, SECONDS(3));
     for (unsigned k = 0; k < w->n_nodes; k++) {
         if (k != i) {
             cluster_start_again(w, k);
@@ -182,10 +183,10 @@ static void members_set_disk_back(struct world *w, size_t i)
     const struct snapshot *s = rio_snapshot(w->nodes[i].cluster->rio);
     uint64_t had = raft_last_index(&w->nodes[i].cluster->core->raft), snapshot = s ? s->index : 0;
     sim_crash(host, SIM_KILL);
-    world_run(w, rng_between(w->rng, ENV_MS, 100 * ENV_MS));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(100)));
     struct disk *image = sim_keep_image(host, &w->member_rng);
     world_node_start(w, i);
-    world_run(w, rng_between(w->rng, 500 * ENV_MS, 5 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(500), SECONDS(5)));
     if (members_count_voters(w) < 3) {
         /* An order whose answer was lost was carried out meanwhile. So there are not enough voters
          * left to give up a disk. */
@@ -193,7 +194,7 @@ static void members_set_disk_back(struct world *w, size_t i)
         return;
     }
     sim_crash(host, SIM_POWER);
-    world_run(w, rng_between(w->rng, ENV_MS, 20 * ENV_MS));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), MILLISECONDS(20)));
     uint64_t known = members_known_index(w, i);
     if (w->memory && rng_chance(w->rng, 40)) {
         members_restart_others(w, i);
@@ -206,7 +207,7 @@ static void members_set_disk_back(struct world *w, size_t i)
     w->nodes[i].lost = true;
     sim_forget_words(host);
     world_node_start(w, i);
-    if (world_until(w, members_watched_is_dead, REFUSED_S * ENV_S)) {
+    if (world_until(w, members_watched_is_dead, REFUSED_TIME)) {
         if (!strstr(sim_last_words(host), "has lost data that it had acknowledged") &&
             !strstr(sim_last_words(host), "was re")) {
             sim_fail(w->sim, "node%zu was set back to an old disk and ended with: %s", i + 1,
@@ -220,7 +221,7 @@ static void members_set_disk_back(struct world *w, size_t i)
                  i + 1, had, known);
     } else {
         sim_crash(host, SIM_KILL);
-        world_run(w, ENV_MS);
+        world_run(w, MILLISECONDS(1));
     }
     w->nodes[i].old = true;
 }
@@ -228,7 +229,7 @@ static void members_set_disk_back(struct world *w, size_t i)
 static void members_wipe_disk(struct world *w, size_t i)
 {
     sim_crash(w->node_hosts[i], cluster_any_crash(w));
-    world_run(w, rng_between(w->rng, ENV_MS, ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(1)));
     if (members_count_voters(w) < 3) {
         world_node_start(w, i);
         return;
@@ -239,7 +240,7 @@ static void members_wipe_disk(struct world *w, size_t i)
     /* its configuration file is still the old one; it must not vote */
     if (rng_chance(w->rng, 60)) {
         world_node_start(w, i);
-        world_run(w, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+        world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
         if (w->nodes[i].vote) {
             sim_fail(w->sim, "node%zu came back with an empty disk and has voted", i + 1);
         }
@@ -277,7 +278,7 @@ static bool members_replace_lost(struct world *w, size_t i)
     }
     if (w->nodes[i].old) {
         sim_crash(w->node_hosts[i], SIM_KILL);
-        world_run(w, ENV_MS);
+        world_run(w, MILLISECONDS(1));
         world_node_wipe(w, i);
     }
     w->nodes[i].lost = w->nodes[i].old = false;
@@ -290,7 +291,7 @@ static void members_begin_anew(struct world *w, size_t i)
 {
     if (cluster_is_done_with(w, i)) {
         sim_crash(w->node_hosts[i], SIM_KILL);
-        world_run(w, ENV_MS);
+        world_run(w, MILLISECONDS(1));
         world_node_anew(w, i, ++w->next_id);
         world_node_start(w, i);
     }
@@ -382,15 +383,16 @@ void cluster_settle_members(struct world *w)
 {
     for (unsigned i = 0; i < w->n_nodes; i++) {
         /* a node that is needed may still be starting, if its disk was slow */
-        uint64_t end = sim_now(w->sim) + PLANS_S * ENV_S;
-        while (w->nodes[i].lost && sim_now(w->sim) < end) {
+        struct duration end = time_add(sim_now(w->sim), PLANS_TIME);
+        while (w->nodes[i].lost && time_lt(sim_now(w->sim), end)) {
             members_replace_lost(w, i);
         }
         if (w->nodes[i].lost) {
             sim_fail(w->sim, "node%u has lost its disk and cannot be replaced", i + 1);
         }
     }
-    for (unsigned s = 0; s < PLANS_S && !world_until(w, members_no_plans, ENV_S); s++) {
+    for (unsigned s = 0;
+         s < duration_s(PLANS_TIME) && !world_until(w, members_no_plans, SECONDS(1)); s++) {
         members_wipe_replaced(w);
     }
     if (!members_no_plans(w)) {
@@ -403,7 +405,7 @@ void cluster_settle_members(struct world *w)
         }
         sim_fail(w->sim,
                  "%d s after all was healed the plan for node %" PRIu64 " is not carried out: %s",
-                 PLANS_S, id, text);
+                 (int)duration_s(PLANS_TIME), id, text);
     }
     cluster_settle_old(w);
 }

@@ -18,11 +18,11 @@
 #include <string.h>
 
 /* longest wait for the successor to become a voter, before the old machine comes back */
-constexpr int SETTLED_S = 10;
+constexpr struct duration SETTLED_TIME = SECONDS(10);
 /* a start that began on the slowest disk takes this long, even if the disk is fast again */
-constexpr int STALL_S = 250;
+constexpr struct duration STALL_TIME = SECONDS(250);
 /* in this time, the old machine must be told that it was replaced */
-constexpr int TOLD_S = 20;
+constexpr struct duration TOLD_TIME = SECONDS(20);
 
 /* ---- the present state ---- */
 
@@ -76,7 +76,7 @@ static void old_move_member(struct world *w)
     struct world_node *old = &w->nodes[i];
     sim_note(w->sim, "node%zu, member %" PRIu64 ", moves to node%zu", i + 1, old->id, to + 1);
     sim_crash(w->node_hosts[to], SIM_KILL);
-    world_run(w, ENV_MS);
+    world_run(w, MILLISECONDS(1));
     world_node_anew(w, to, old->id);
     w->nodes[to].asked = true;
     old->successor = &w->nodes[to];
@@ -91,7 +91,7 @@ static void old_move_member(struct world *w)
     if (rng_chance(w->rng, 30)) {
         world_node_start(w, to);
     }
-    world_run(w, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
 }
 
 void cluster_has_moved(struct world *w, size_t i)
@@ -132,7 +132,7 @@ static void old_crash_all(struct world *w, const bool *first)
         w->node_crashes++;
         sim_crash(w->node_hosts[k], SIM_POWER);
     }
-    world_run(w, rng_between(w->rng, ENV_MS, ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(1)));
     for (unsigned k = 0; k < w->n_nodes; k++) {
         if (first[k]) {
             cluster_start_again(w, k);
@@ -152,7 +152,7 @@ static void old_meet_minority(struct world *w, size_t i)
 {
     bool side[WORLD_NODES] = {false};
     w->watched = w->nodes[i].successor->number;
-    world_until(w, old_successor_votes, rng_between(w->rng, ENV_MS, SETTLED_S * ENV_S));
+    world_until(w, old_successor_votes, rng_duration(w->rng, MILLISECONDS(1), SETTLED_TIME));
     if (!world_leader(w)) {
         return;
     }
@@ -160,14 +160,14 @@ static void old_meet_minority(struct world *w, size_t i)
     w->meetings++;
     w->cuts++;
     cluster_split(w, side);
-    world_run(w, rng_between(w->rng, ENV_MS, 3 * ENV_S));
+    world_run(w, rng_duration(w->rng, MILLISECONDS(1), SECONDS(3)));
     if (rng_chance(w->rng, 30)) {
         old_crash_all(w, side);
     }
     side[i] = true;
     old_come_back(w, i);
     cluster_split(w, side);
-    world_run(w, rng_between(w->rng, ENV_S, 6 * ENV_S));
+    world_run(w, rng_duration(w->rng, SECONDS(1), SECONDS(6)));
     cluster_heal_network(w);
     for (unsigned k = 0; k < w->n_nodes; k++) {
         cluster_start_again(w, k);
@@ -228,17 +228,17 @@ static void old_settle_machine(struct world *w, struct world_node *old)
     if (old_watched_is_dead(w)) { /* it may have been told already; then its disk says so */
         sim_forget_words(old->host);
         world_node_start(w, old->number);
-        world_run(w, 10 * ENV_MS);
+        world_run(w, MILLISECONDS(10));
     }
-    world_until(w, old_has_started, STALL_S * ENV_S);
-    bool ended = world_until(w, old_watched_is_dead, TOLD_S * ENV_S);
+    world_until(w, old_has_started, STALL_TIME);
+    bool ended = world_until(w, old_watched_is_dead, TOLD_TIME);
     if (!ended && (!old->cluster || old_can_be_told(w, old))) {
         sim_fail(w->sim, "%s was replaced by %s, and is not told in %d s", sim_host_name(old->host),
-                 sim_host_name(old->successor->host), TOLD_S);
+                 sim_host_name(old->successor->host), (int)duration_s(TOLD_TIME));
     } else if (!ended) { /* it would run forever, and its replicas would wait; switch it off */
         w->untold++;
         sim_crash(old->host, SIM_POWER);
-        world_run(w, ENV_MS);
+        world_run(w, MILLISECONDS(1));
         old->old = true;
     } else if (!strstr(sim_last_words(old->host), "was replaced: this data directory") &&
                !strstr(sim_last_words(old->host), "was removed from cluster")) {

@@ -35,10 +35,10 @@ static uint64_t leader_term(struct world *w)
 /* Runs the world, and checks that the source never waits longer than `most_ms` for its next ACK. */
 static void expect_commits(struct world *w, uint64_t for_ms, uint64_t most_ms, const char *trouble)
 {
-    w->longest_pause = 0;
-    world_run(w, for_ms * ENV_MS);
-    uint64_t open = sim_now(w->sim) - w->acked_at;
-    uint64_t pause_ms = (open > w->longest_pause ? open : w->longest_pause) / ENV_MS;
+    w->longest_pause = DURATION_ZERO;
+    world_run(w, MILLISECONDS(for_ms));
+    struct duration open = time_sub(sim_now(w->sim), w->acked_at);
+    uint64_t pause_ms = duration_ms(time_max(open, w->longest_pause));
     sim_note(w->sim, "%s: commits paused for %" PRIu64 " ms", trouble, pause_ms);
     if (pause_ms > most_ms) {
         sim_fail(w->sim, "%s: commits paused for %" PRIu64 " ms; %" PRIu64 " are allowed", trouble,
@@ -70,7 +70,7 @@ static void leaders_disk_hangs(struct world *w)
 {
     struct sim_host *host = w->node_hosts[leader_number(w)];
     uint64_t loop_calls = sim_loop_file_calls(host);
-    sim_hang_disk(host, 6 * ENV_S);
+    sim_hang_disk(host, SECONDS(6));
     expect_commits(w, 5000, 1500, "the leader's disk hangs");
     expect(w, leader_reports(w, PROBLEM_disk_hangs), "the hung disk is not a problem");
     expect(w, sim_loop_file_calls(host) == loop_calls, "the old leader's loop waits for its disk");
@@ -79,7 +79,7 @@ static void leaders_disk_hangs(struct world *w)
 static void leaders_disk_is_slow(struct world *w)
 {
     size_t slow = leader_number(w);
-    sim_delay_disk(w->node_hosts[slow], 200 * ENV_MS);
+    sim_delay_disk(w->node_hosts[slow], MILLISECONDS(200));
     expect_commits(w, 5000, 1500, "the leader's disk is slow");
     expect(w, leader_number(w) != slow, "the node with the slow disk still leads");
     expect(w, leader_reports(w, PROBLEM_disk_slow), "the slow disk is not a problem");
@@ -89,8 +89,8 @@ static void followers_disk_is_sick(struct world *w)
 {
     uint64_t term = leader_term(w);
     struct sim_host *host = w->node_hosts[any_follower(w)];
-    sim_hang_disk(host, rng_between(w->rng, 0, 5 * ENV_S));
-    sim_delay_disk(host, rng_between(w->rng, 0, 500 * ENV_MS));
+    sim_hang_disk(host, rng_duration(w->rng, DURATION_ZERO, SECONDS(5)));
+    sim_delay_disk(host, rng_duration(w->rng, DURATION_ZERO, MILLISECONDS(500)));
     expect_commits(w, 6000, 500, "a follower's disk is sick");
     expect(w, leader_term(w) == term, "a follower's disk has caused an election");
 }
@@ -105,15 +105,16 @@ static bool no_entry_is_in_flight(struct world *w)
 static void all_disks_stall(struct world *w)
 {
     uint64_t term = leader_term(w);
-    expect(w, world_until(w, no_entry_is_in_flight, ENV_S), "an entry is always in flight");
+    expect(w, world_until(w, no_entry_is_in_flight, SECONDS(1)), "an entry is always in flight");
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_hang_disk(w->node_hosts[i], 5 * ENV_S + rng_between(w->rng, 0, 100 * ENV_MS));
+        sim_hang_disk(w->node_hosts[i],
+                      time_add(SECONDS(5), rng_duration(w->rng, DURATION_ZERO, MILLISECONDS(100))));
     }
-    world_run(w, 4500 * ENV_MS);
+    world_run(w, MILLISECONDS(4500));
     expect(w, leader_reports(w, PROBLEM_commits_stalled), "the waiting commits are not a problem");
     expect_commits(w, 5000, 5600, "all disks stall");
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_delay_disk(w->node_hosts[i], 200 * ENV_MS);
+        sim_delay_disk(w->node_hosts[i], MILLISECONDS(200));
     }
     expect_commits(w, 8000, 3000, "all disks are slow");
     expect(w, leader_term(w) == term, "trouble of all disks has caused an election");
@@ -125,9 +126,9 @@ static void leader_hangs_and_others_are_slow(struct world *w)
     uint64_t slow_ms = rng_between(w->rng, 300, 1200), term = leader_term(w);
     size_t leader = leader_number(w);
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_delay_disk(w->node_hosts[i], slow_ms * ENV_MS);
+        sim_delay_disk(w->node_hosts[i], MILLISECONDS(slow_ms));
     }
-    sim_hang_disk(w->node_hosts[leader], 22 * ENV_S);
+    sim_hang_disk(w->node_hosts[leader], SECONDS(22));
     expect_commits(w, 22000, 3000 + 14 * slow_ms, "the leader hangs, and all other disks are slow");
     expect(w, leader_term(w) <= term + 2, "the elections do not wait for the slow disks");
 }
@@ -140,12 +141,13 @@ static void half_of_the_disks_hang(struct world *w)
 {
     uint64_t term = leader_term(w);
     size_t leader = leader_number(w);
-    const uint64_t head_start = 250 * ENV_MS; /* longer than two slow writes of the leader */
+    const struct duration head_start =
+        MILLISECONDS(250); /* longer than two slow writes of the leader */
     for (unsigned i = 1; i <= w->n_nodes / 2; i++) {
-        sim_hang_disk(w->node_hosts[(leader + i) % w->n_nodes], head_start + 8 * ENV_S);
+        sim_hang_disk(w->node_hosts[(leader + i) % w->n_nodes], time_add(head_start, SECONDS(8)));
     }
     world_run(w, head_start);
-    sim_hang_disk(w->node_hosts[leader], 8 * ENV_S);
+    sim_hang_disk(w->node_hosts[leader], SECONDS(8));
     expect_commits(w, 10000, 8600, "the disks of a majority hang");
     expect(w, leader_term(w) == term, "the lead has moved although no majority could write");
 }
@@ -156,15 +158,16 @@ static void slowness_follows_the_leader(struct world *w)
     constexpr int SECONDS = 300;
     constexpr int MOVES_OF_A_NODE = 5;
     uint64_t term = leader_term(w);
-    source_sim_options(w->source)->think_ns = 600 * ENV_MS;
+    source_sim_options(w->source)->think_time = MILLISECONDS(600);
     for (unsigned s = 0; s < SECONDS; s++) {
         struct world_node *leader = world_leader(w);
         for (unsigned i = 0; i < w->n_nodes; i++) {
-            sim_delay_disk(w->node_hosts[i], &w->nodes[i] == leader ? 100 * ENV_MS : 0);
+            sim_delay_disk(w->node_hosts[i],
+                           &w->nodes[i] == leader ? MILLISECONDS(100) : DURATION_ZERO);
         }
-        world_run(w, ENV_S);
+        world_run(w, SECONDS(1));
     }
-    source_sim_options(w->source)->think_ns = 100 * ENV_MS;
+    source_sim_options(w->source)->think_time = MILLISECONDS(100);
     uint64_t moves = w->nodes[0].term - term;
     sim_note(w->sim, "the lead has moved %" PRIu64 " times", moves);
     expect(w, moves <= MOVES_OF_A_NODE * w->n_nodes, "the lead flaps");
@@ -190,7 +193,7 @@ static void all_lose_the_source(struct world *w)
     for (unsigned i = 0; i < w->n_nodes; i++) {
         cut_from_source(w, i);
     }
-    world_run(w, rng_between(w->rng, ENV_S, 2500 * ENV_MS));
+    world_run(w, rng_duration(w->rng, SECONDS(1), MILLISECONDS(2500)));
     sim_heal_all(w->sim);
     expect_commits(w, 3000, 3500, "the source stalls");
     expect(w, leader_term(w) == term, "a stall of the source has caused an election");
@@ -206,7 +209,7 @@ static uint64_t move_minority_away(struct world *w, bool *far)
         size_t i = any_follower(w);
         n += !far[i];
         far[i] = true;
-        sim_host_distance(w->node_hosts[i], round_trip_ms * ENV_MS / 2);
+        sim_host_distance(w->node_hosts[i], duration_div(MILLISECONDS(round_trip_ms), 2));
     }
     sim_note(w->sim, "a round trip to the far nodes takes %" PRIu64 " ms", round_trip_ms);
     expect_commits(w, 12000, 500, "a minority is far away");
@@ -226,7 +229,7 @@ static void leader_is_far(struct world *w)
 {
     size_t far = leader_number(w);
     uint64_t round_trip_ms = rng_between(w->rng, 30, 150);
-    sim_host_distance(w->node_hosts[far], round_trip_ms * ENV_MS / 2);
+    sim_host_distance(w->node_hosts[far], duration_div(MILLISECONDS(round_trip_ms), 2));
     expect_commits(w, 10000, 1500, "the leader is far away");
     expect(w, leader_number(w) != far, "the far node still leads");
 }
@@ -242,7 +245,7 @@ static void far_member_gets_much(struct world *w)
     const struct cluster *c = w->nodes[i].cluster;
     uint64_t received = sim_host_received(w->node_hosts[i]), stored = cluster_log_bytes(c).stored;
     source_sim_commit(w->source, HISTORY_ROWS, 6 << 20);
-    world_run(w, 8 * ENV_S);
+    world_run(w, SECONDS(8));
     received = sim_host_received(w->node_hosts[i]) - received;
     stored = cluster_log_bytes(c).stored - stored;
     sim_note(w->sim, "a far member got %" PRIu64 " bytes for %" PRIu64, received, stored);
@@ -258,11 +261,11 @@ static void far_member_gets_much(struct world *w)
 static void recover(struct world *w)
 {
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_delay_disk(w->node_hosts[i], 0);
-        sim_host_distance(w->node_hosts[i], 0);
+        sim_delay_disk(w->node_hosts[i], DURATION_ZERO);
+        sim_host_distance(w->node_hosts[i], DURATION_ZERO);
     }
     cluster_heal(w);
-    world_run(w, 8 * ENV_S);
+    world_run(w, SECONDS(8));
     /* Long enough for a node that has given the lead away twice, and has got it back. */
     expect_commits(w, 14000, 500, "all is well");
     expect(w,
@@ -294,7 +297,7 @@ void cluster_sicknesses(struct world *w)
         troubles[w->fate ? (w->fate - 1) % n : rng_below(w->rng, choices)](w);
     }
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        sim_delay_disk(w->node_hosts[i], 0);
-        sim_host_distance(w->node_hosts[i], 0);
+        sim_delay_disk(w->node_hosts[i], DURATION_ZERO);
+        sim_host_distance(w->node_hosts[i], DURATION_ZERO);
     }
 }

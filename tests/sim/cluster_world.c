@@ -133,8 +133,8 @@ static void world_configure_node(struct world *w, struct world_node *node)
 /* Creates the data directory, as the main program of holdfastd does before it locks it. */
 static void world_make_data_dir(struct sim_host *host)
 {
-    int rv = disk_mkdir(sim_host_disk(host), DATA_DIR, 0);
-    rv = rv ? rv : disk_sync_dir(sim_host_disk(host), "/", 0);
+    int rv = disk_mkdir(sim_host_disk(host), DATA_DIR, DURATION_ZERO);
+    rv = rv ? rv : disk_sync_dir(sim_host_disk(host), "/", DURATION_ZERO);
     CHECK(rv == 0);
 }
 
@@ -221,7 +221,7 @@ static void world_make_source(struct world *w, const struct world_options *optio
     struct source_sim_options o = source_sim_defaults(flavour);
     o.clients = (unsigned)rng_between(w->rng, 1, 12);
     /* up to 128 ms, so that faults happen while clients are working */
-    o.think_ns = (1ull << rng_below(w->rng, 8)) * ENV_MS;
+    o.think_time = MILLISECONDS(1ull << rng_below(w->rng, 8));
     o.rotate = (unsigned)rng_below(w->rng, 5);
     o.large = rng_chance(w->rng, 25) ? 8 : 0;
     if (w->archive && !o.rotate) {
@@ -229,7 +229,7 @@ static void world_make_source(struct world *w, const struct world_options *optio
     }
     if (options->sick) {
         o.clients = 1;
-        o.think_ns = 100 * ENV_MS;
+        o.think_time = MILLISECONDS(100);
         o.large = 0;
     }
     w->db = sim_host_new(w->sim, "db1");
@@ -242,7 +242,7 @@ static void world_make_source(struct world *w, const struct world_options *optio
 }
 
 static void world_on_write(void *arg, struct sim_host *host, const char *path, const void *data,
-                           size_t n, uint64_t at, uint64_t durable)
+                           size_t n, uint64_t at, struct duration durable)
 {
     struct world *w = arg;
     ledger_write(w->ledger, host, path, data, n, at, durable);
@@ -338,7 +338,7 @@ void world_make(struct world *w, uint64_t seed, const struct world_options *opti
     }
     if (w->archive) {
         rng_init(&w->archive_rng, seed, 41);
-        sim_after(w->sim, 0, cluster_play_archive, w);
+        sim_after(w->sim, DURATION_ZERO, cluster_play_archive, w);
     }
     w->moves[0] = w->move;
     w->tool2 = sim_host_new(w->sim, "tool2");
@@ -402,15 +402,15 @@ static bool world_after_event(void *arg)
     return waiting->done && waiting->done(waiting->world);
 }
 
-bool world_until(struct world *w, bool (*done)(struct world *w), uint64_t ns)
+bool world_until(struct world *w, bool (*done)(struct world *w), struct duration duration)
 {
     struct waiting waiting = {w, done};
-    return sim_run_until(w->sim, world_after_event, &waiting, ns);
+    return sim_run_until(w->sim, world_after_event, &waiting, duration);
 }
 
-void world_run(struct world *w, uint64_t ns)
+void world_run(struct world *w, struct duration duration)
 {
-    uint64_t end = sim_now(w->sim) + ns;
-    world_until(w, nullptr, ns);
-    sim_run(w->sim, end - sim_now(w->sim));
+    struct duration end = time_add(sim_now(w->sim), duration);
+    world_until(w, nullptr, duration);
+    sim_run(w->sim, time_sub(end, sim_now(w->sim)));
 }

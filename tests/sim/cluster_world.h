@@ -66,7 +66,7 @@ struct world_node {
     uint64_t committed;
     /* Since when the leader's log has reached back to the last entry that the leader knows this
      * node to have. 0: it does not reach back so far. */
-    uint64_t reached_since;
+    struct duration reached_since;
     bool fetches; /* it is fetching files */
     /* Set when it begins to fetch although the leader's log reaches back far enough: the last
      * committed entry that it had at that moment. Otherwise 0. */
@@ -94,9 +94,9 @@ struct world {
     bool members, memory, old, archive;
     unsigned n_first; /* the number of nodes that form the cluster */
     uint64_t next_id;
-    bool apart;            /* two hosts are cut off from each other, in both directions */
-    uint64_t connected_at; /* when that last ended, or a connection was last reset */
-    bool told;             /* a node has answered the steward's last statement with OK */
+    bool apart;                   /* two hosts are cut off from each other, in both directions */
+    struct duration connected_at; /* when that last ended, or a connection was last reset */
+    bool told;                    /* a node has answered the steward's last statement with OK */
     char order[128];
     const char *orders[2];
     struct admin_sim *steward; /* the operator who changes the members */
@@ -130,9 +130,9 @@ struct world {
     char move[64];
     const char *moves[2];
     struct ledger *ledger;
-    uint64_t leaders[WORLD_TERMS];      /* id of the leader of each term */
-    size_t leader_numbers[WORLD_TERMS]; /* number of its machine */
-    uint64_t acked_at, longest_pause;   /* of the ACKs that the source gets */
+    uint64_t leaders[WORLD_TERMS];           /* id of the leader of each term */
+    size_t leader_numbers[WORLD_TERMS];      /* number of its machine */
+    struct duration acked_at, longest_pause; /* of the ACKs that the source gets */
     size_t acked;
     uint64_t writes; /* to binlog files */
     unsigned elections, node_crashes, source_crashes, cuts, checks, transfers, planned, faults,
@@ -147,8 +147,9 @@ void world_node_start(struct world *w, size_t i);
 void world_node_wipe(struct world *w, size_t i);
 /* the leader with the highest term that knows that it leads; NULL: none */
 struct world_node *world_leader(struct world *w);
-void world_run(struct world *w, uint64_t ns); /* calls cluster_check_step after each event */
-bool world_until(struct world *w, bool (*done)(struct world *w), uint64_t ns);
+void world_run(struct world *w,
+               struct duration duration); /* calls cluster_check_step after each event */
+bool world_until(struct world *w, bool (*done)(struct world *w), struct duration duration);
 
 /* cluster_check.c: checks; a violation is a sim_fail */
 void cluster_check_step(struct world *w);

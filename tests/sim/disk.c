@@ -27,9 +27,9 @@ void disk_free(struct disk *disk)
     }
 }
 
-void disk_settle(struct disk *disk, uint64_t now)
+void disk_settle(struct disk *disk, struct duration now)
 {
-    if (now > disk->settled) {
+    if (time_gt(now, disk->settled)) {
         disk->settled = now;
     }
 }
@@ -82,7 +82,7 @@ static int disk_find_node(struct disk *disk, const char *path, struct disk_node 
 
 /* Sets two names of a directory: `a` to a_node, `b` to b_node. Node NULL removes the name. `b` may
  * be NULL. */
-static struct disk_op *disk_change_names(struct disk_node *dir, uint64_t now, const char *a,
+static struct disk_op *disk_change_names(struct disk_node *dir, struct duration now, const char *a,
                                          struct disk_node *a_node, const char *b,
                                          struct disk_node *b_node)
 {
@@ -95,7 +95,7 @@ static struct disk_op *disk_change_names(struct disk_node *dir, uint64_t now, co
     return op;
 }
 
-int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, uint64_t now,
+int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, struct duration now,
               struct disk_node **out)
 {
     char name[NAME_SIZE];
@@ -128,7 +128,7 @@ void disk_release(struct disk *, struct disk_node *node)
     disk_node_unref(node);
 }
 
-int disk_mkdir(struct disk *disk, const char *path, uint64_t now)
+int disk_mkdir(struct disk *disk, const char *path, struct duration now)
 {
     char name[NAME_SIZE];
     struct disk_node *dir;
@@ -145,7 +145,7 @@ int disk_mkdir(struct disk *disk, const char *path, uint64_t now)
     return 0;
 }
 
-int disk_rename(struct disk *disk, const char *from, const char *to, uint64_t now)
+int disk_rename(struct disk *disk, const char *from, const char *to, struct duration now)
 {
     char from_name[NAME_SIZE], to_name[NAME_SIZE];
     struct disk_node *from_dir, *to_dir;
@@ -174,7 +174,7 @@ int disk_rename(struct disk *disk, const char *from, const char *to, uint64_t no
     return 0;
 }
 
-int disk_unlink(struct disk *disk, const char *path, uint64_t now)
+int disk_unlink(struct disk *disk, const char *path, struct duration now)
 {
     char name[NAME_SIZE];
     struct disk_node *dir;
@@ -193,7 +193,7 @@ int disk_unlink(struct disk *disk, const char *path, uint64_t now)
     return 0;
 }
 
-int disk_sync_dir(struct disk *disk, const char *path, uint64_t durable)
+int disk_sync_dir(struct disk *disk, const char *path, struct duration durable)
 {
     struct disk_node *dir, *node;
     int rv = disk_find_node(disk, path, &dir, &node);
@@ -244,7 +244,7 @@ int disk_flip(struct disk *disk, const char *path, uint64_t at, uint8_t bits)
     }
     byte ^= bits;
     /* this change comes after those that are not settled yet, so they cannot undo it */
-    disk_write(disk, node, &byte, 1, at, 0, 0);
+    disk_write(disk, node, &byte, 1, at, DURATION_ZERO, DURATION_ZERO);
     return 0;
 }
 
@@ -256,7 +256,7 @@ size_t disk_unsettled(struct disk *disk, const char *path)
         return 0;
     }
     for (const struct disk_op *op = node->ops; op; op = op->next) {
-        n += op->durable == DISK_NEVER;
+        n += time_eq(op->durable, DISK_NEVER);
     }
     return n;
 }

@@ -29,33 +29,33 @@
 struct disk;
 struct disk_node;
 
-#define DISK_NEVER UINT64_MAX
+constexpr struct duration DISK_NEVER = DURATION_MAX;
 
 struct disk *disk_new(void);
 void disk_free(struct disk *disk); /* all nodes must have been released */
 
 /* Says that no crash before `now` will be asked for any more. Changes that are durable by then
  * cannot be lost, so they need not be stored separately. */
-void disk_settle(struct disk *disk, uint64_t now);
+void disk_settle(struct disk *disk, struct duration now);
 
-struct disk *disk_image(struct disk *disk, uint64_t now, bool power_lost, struct rng *rng);
+struct disk *disk_image(struct disk *disk, struct duration now, bool power_lost, struct rng *rng);
 
-int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, uint64_t now,
+int disk_open(struct disk *disk, const char *path, bool create, bool exclusive, struct duration now,
               struct disk_node **node);
 void disk_release(struct disk *disk, struct disk_node *node);
 void disk_write(struct disk *disk, struct disk_node *node, const void *data, size_t n, uint64_t at,
-                uint64_t now, uint64_t durable);
+                struct duration now, struct duration durable);
 size_t disk_read(const struct disk_node *node, void *data, size_t n, uint64_t at);
-void disk_truncate(struct disk *disk, struct disk_node *node, uint64_t size, uint64_t now);
-void disk_sync(struct disk *disk, struct disk_node *node, uint64_t durable);
+void disk_truncate(struct disk *disk, struct disk_node *node, uint64_t size, struct duration now);
+void disk_sync(struct disk *disk, struct disk_node *node, struct duration durable);
 void disk_sync_failed(struct disk_node *node);
 uint64_t disk_size(const struct disk_node *node);
 uint64_t disk_extent(const struct disk_node *node); /* see pages_extent */
 
-int disk_mkdir(struct disk *disk, const char *path, uint64_t now);
-int disk_rename(struct disk *disk, const char *from, const char *to, uint64_t now);
-int disk_unlink(struct disk *disk, const char *path, uint64_t now);
-int disk_sync_dir(struct disk *disk, const char *path, uint64_t durable);
+int disk_mkdir(struct disk *disk, const char *path, struct duration now);
+int disk_rename(struct disk *disk, const char *from, const char *to, struct duration now);
+int disk_unlink(struct disk *disk, const char *path, struct duration now);
+int disk_sync_dir(struct disk *disk, const char *path, struct duration durable);
 int disk_list(struct disk *disk, const char *path, void (*entry)(void *arg, const char *name),
               void *arg);
 

@@ -12,7 +12,7 @@
 enum mode { KEEP_NONE, KEEP_ALL, KEEP_FIRST, KEEP_ANY, KEEP_SECTORS, MODES };
 
 struct image {
-    uint64_t now;
+    struct duration now;
     uint64_t round;
     bool power_lost;
     struct rng *rng;
@@ -24,7 +24,7 @@ static size_t image_count_unsafe(const struct image *image, const struct disk_no
 {
     size_t n = 0;
     for (const struct disk_op *op = node->ops; op; op = op->next) {
-        n += op->begun <= image->now && op->durable > image->now;
+        n += time_le(op->begun, image->now) && time_gt(op->durable, image->now);
     }
     return n;
 }
@@ -66,8 +66,8 @@ static void image_after_power_loss(struct image *image, const struct disk_node *
     enum mode mode = unsafe ? (enum mode)rng_below(image->rng, MODES) : KEEP_ALL;
     size_t first = unsafe ? (size_t)rng_below(image->rng, unsafe + 1) : 0;
     for (struct disk_op *op = from->ops; op; op = op->next) {
-        bool safe = op->durable <= image->now;
-        if (op->begun > image->now) {
+        bool safe = time_le(op->durable, image->now);
+        if (time_gt(op->begun, image->now)) {
             continue;
         }
         seen += !safe;
@@ -96,7 +96,7 @@ static void image_after_process_death(struct image *image, const struct disk_nod
                                       struct disk_node *to)
 {
     for (struct disk_op *op = from->ops; op; op = op->next) {
-        if (op->begun > image->now) {
+        if (time_gt(op->begun, image->now)) {
             continue;
         }
         struct disk_op *copy = disk_op_copy(to, op);
@@ -174,7 +174,7 @@ static void image_drop_references(struct image *image, struct disk_node *node)
     node->copy = nullptr;
 }
 
-struct disk *disk_image(struct disk *disk, uint64_t now, bool power_lost, struct rng *rng)
+struct disk *disk_image(struct disk *disk, struct duration now, bool power_lost, struct rng *rng)
 {
     struct image image = {.now = now, .round = ++disk->round, .power_lost = power_lost, .rng = rng};
     struct disk *copy = mem_new(sizeof *copy);

@@ -20,7 +20,7 @@ struct disk_names {
  * are set (to `node`) or removed (NULL). */
 struct disk_op {
     struct disk_op *next;
-    uint64_t begun, durable;
+    struct duration begun, durable;
     bool lost; /* its sync has failed, so no later sync saves it */
     bool is_truncate;
     uint64_t at; /* offset, or the new size */
@@ -50,14 +50,14 @@ struct disk_node {
 
 struct disk {
     struct disk_node *root;
-    uint64_t settled; /* see disk_settle */
-    uint64_t round;   /* number of the last image that was made */
+    struct duration settled; /* see disk_settle */
+    uint64_t round;          /* number of the last image that was made */
 };
 
 struct disk_node *disk_node_new(bool is_dir);
 struct disk_node *disk_node_ref(struct disk_node *node);
 void disk_node_unref(struct disk_node *node); /* NULL is allowed */
-struct disk_op *disk_op_add(struct disk_node *node, uint64_t begun, uint64_t durable);
+struct disk_op *disk_op_add(struct disk_node *node, struct duration begun, struct duration durable);
 /* does not copy the nodes that the names refer to */
 struct disk_op *disk_op_copy(struct disk_node *to, const struct disk_op *op);
 void disk_op_file(struct pages *p, const struct disk_op *op);

@@ -68,7 +68,7 @@ static void names_free(struct disk_names *names)
 
 /* ---- changes ---- */
 
-struct disk_op *disk_op_add(struct disk_node *node, uint64_t begun, uint64_t durable)
+struct disk_op *disk_op_add(struct disk_node *node, struct duration begun, struct duration durable)
 {
     struct disk_op *op = mem_new(sizeof *op);
     op->begun = begun;
@@ -157,9 +157,9 @@ void disk_node_unref(struct disk_node *node)
 }
 
 /* Moves changes from the beginning of the list to the base, if they cannot be lost any more. */
-static void node_settle(struct disk_node *node, uint64_t settled)
+static void node_settle(struct disk_node *node, struct duration settled)
 {
-    while (node->ops && node->ops->durable <= settled) {
+    while (node->ops && time_le(node->ops->durable, settled)) {
         struct disk_op *op = node->ops;
         if (node->is_dir) {
             disk_op_names(&node->names_base, op);
@@ -182,7 +182,7 @@ static bool only_zeros(const uint8_t *data, size_t n)
 }
 
 void disk_write(struct disk *disk, struct disk_node *node, const void *data, size_t n, uint64_t at,
-                uint64_t now, uint64_t durable)
+                struct duration now, struct duration durable)
 {
     CHECK(!node->is_dir);
     node_settle(node, disk->settled);
@@ -198,7 +198,7 @@ size_t disk_read(const struct disk_node *node, void *data, size_t n, uint64_t at
     return pages_read(&node->cur, data, n, at);
 }
 
-void disk_truncate(struct disk *disk, struct disk_node *node, uint64_t size, uint64_t now)
+void disk_truncate(struct disk *disk, struct disk_node *node, uint64_t size, struct duration now)
 {
     CHECK(!node->is_dir);
     node_settle(node, disk->settled);
@@ -208,11 +208,11 @@ void disk_truncate(struct disk *disk, struct disk_node *node, uint64_t size, uin
     disk_op_file(&node->cur, op);
 }
 
-void disk_sync(struct disk *disk, struct disk_node *node, uint64_t durable)
+void disk_sync(struct disk *disk, struct disk_node *node, struct duration durable)
 {
     node_settle(node, disk->settled);
     for (struct disk_op *op = node->ops; op; op = op->next) {
-        if (!op->lost && durable < op->durable) {
+        if (!op->lost && time_lt(durable, op->durable)) {
             op->durable = durable;
             if (op->twin) {
                 op->twin->durable = durable;
@@ -224,7 +224,7 @@ void disk_sync(struct disk *disk, struct disk_node *node, uint64_t durable)
 void disk_sync_failed(struct disk_node *node)
 {
     for (struct disk_op *op = node->ops; op; op = op->next) {
-        op->lost = op->lost || op->durable == DISK_NEVER;
+        op->lost = op->lost || time_eq(op->durable, DISK_NEVER);
         if (op->twin) {
             op->twin->lost = op->lost;
         }

@@ -14,7 +14,6 @@
 
 #include <string.h>
 
-#define US 1000ull
 #define WALL_BEGIN_US 1790000000000000ull /* some day in 2026 */
 
 static struct sim_env *sim_env_of(struct env *env)
@@ -28,7 +27,8 @@ static struct sim_env *sim_env_of(struct env *env)
  * time of the world. */
 static void sim_env_spend(struct sim_env *env)
 {
-    env->clock += rng_between(&env->process->sched, 200, 3 * US);
+    env->clock = time_add(env->clock,
+                          rng_duration(&env->process->sched, NANOSECONDS(200), MICROSECONDS(3)));
 }
 
 void sim_env_run(struct sim *sim, struct event *event)
@@ -41,13 +41,13 @@ void sim_env_run(struct sim *sim, struct event *event)
         events_park(&sim->events, event);
         return;
     }
-    if (env->clock > event->time || (env->held && env->held != event)) {
+    if (time_gt(env->clock, event->time) || (env->held && env->held != event)) {
         events_wait(&sim->events, event);
         return;
     }
     env->held = nullptr;
     env->clock = event->time;
-    sim_hash_add(sim, event->time ^ (uint64_t)env->process->host->id << 56 ^
+    sim_hash_add(sim, duration_ns(event->time) ^ (uint64_t)env->process->host->id << 56 ^
                           (uint64_t)env->id << 48 ^ (uint64_t)event->kind << 40);
     mem_free(event);
     sim->n_events++;
@@ -104,18 +104,19 @@ static void op_fatal(struct env *env, const char *line)
 
 /* ---- clocks, random, log ---- */
 
-static uint64_t op_now(struct env *env)
+static struct instant op_now(struct env *env)
 {
     struct sim_env *e = sim_env_of(env);
     struct sim *sim = e->process->sim;
-    uint64_t now = sim->current == e ? e->clock : sim_time(sim);
-    return now + e->process->now_offset;
+    struct duration now = sim->current == e ? e->clock : sim_time(sim);
+    return instant_from_ns(duration_ns(time_add(now, e->process->now_offset)));
 }
 
-static uint64_t op_wall(struct env *env)
+static struct wall_time op_wall(struct env *env)
 {
     struct sim_process *p = sim_env_of(env)->process;
-    return WALL_BEGIN_US + (uint64_t)p->host->wall_us + sim_time(p->sim) / US;
+    return wall_time_from_us(WALL_BEGIN_US + (uint64_t)p->host->wall_us +
+                             duration_us(sim_time(p->sim)));
 }
 
 static void op_random(struct env *env, void *data, size_t n)
@@ -167,17 +168,18 @@ static void op_join(struct env *env)
     struct sim_env *parent = sim->current;
     struct event *event;
     CHECK(parent && parent != child && parent->process == child->process && !child->joined);
-    if (child->clock < parent->clock) {
+    if (time_lt(child->clock, parent->clock)) {
         child->clock = parent->clock;
     }
     sim->current = child;
     while ((event = events_take_for(&sim->events, child)) != nullptr) {
         void (*fn)(void *) = event->fn;
         void *arg = event->arg;
-        if (child->clock < event->time) {
+        if (time_lt(child->clock, event->time)) {
             child->clock = event->time;
         }
-        sim_hash_add(sim, child->clock ^ (uint64_t)child->id << 48 ^ (uint64_t)event->kind << 40);
+        sim_hash_add(sim, duration_ns(child->clock) ^ (uint64_t)child->id << 48 ^
+                              (uint64_t)event->kind << 40);
         mem_free(event);
         fn(arg);
         sim_env_spend(child);
@@ -185,7 +187,7 @@ static void op_join(struct env *env)
     sim->current = parent;
     CHECK(child->timers == 0 && child->streams == 0);
     child->joined = true;
-    if (parent->clock < child->clock) {
+    if (time_lt(parent->clock, child->clock)) {
         parent->clock = child->clock;
     }
 }
@@ -199,12 +201,12 @@ static void run_msg(void *arg)
 
 /* Chooses when a message arrives: usually after a few microseconds. Sometimes the other thread does
  * not get a processor at once. Messages from one sender stay in order. */
-static uint64_t choose_arrival_time(struct sim_env *to, size_t from, uint64_t now)
+static struct duration choose_arrival_time(struct sim_env *to, size_t from, struct duration now)
 {
     struct rng *rng = &to->process->sched;
-    uint64_t at = now + rng_between(rng, 1 * US, 20 * US);
+    struct duration at = time_add(now, rng_duration(rng, MICROSECONDS(1), MICROSECONDS(20)));
     if (rng_chance(rng, 2)) {
-        at += rng_between(rng, 50 * US, 3 * ENV_MS);
+        at = time_add(at, rng_duration(rng, MICROSECONDS(50), MILLISECONDS(3)));
     }
     if (from >= to->last_from_n) {
         to->last_from = mem_grow(to->last_from, from + 1, sizeof *to->last_from);
@@ -212,7 +214,7 @@ static uint64_t choose_arrival_time(struct sim_env *to, size_t from, uint64_t no
                (from + 1 - to->last_from_n) * sizeof *to->last_from);
         to->last_from_n = from + 1;
     }
-    if (at < to->last_from[from]) {
+    if (time_lt(at, to->last_from[from])) {
         at = to->last_from[from];
     }
     to->last_from[from] = at;
@@ -265,15 +267,16 @@ static void op_timer_stop(struct env_timer *timer)
     }
 }
 
-static void op_timer_start(struct env_timer *timer, uint64_t delay)
+static void op_timer_start(struct env_timer *timer, struct duration delay)
 {
     struct sim_timer *t = timer->impl;
     struct sim_env *env = sim_env_of(timer->env);
     struct sim *sim = env->process->sim;
     CHECK(!sim->current || sim->current == env);
     op_timer_stop(timer);
-    uint64_t late = rng_between(&env->process->sched, 0, 100 * US);
-    t->event = events_add(&sim->events, sim_time(sim) + delay + late, EV_TIMER, env, timer_due, t);
+    struct duration late = rng_duration(&env->process->sched, DURATION_ZERO, MICROSECONDS(100));
+    t->event = events_add(&sim->events, time_add(time_add(sim_time(sim), delay), late), EV_TIMER,
+                          env, timer_due, t);
 }
 
 static void op_timer_close(struct env_timer *timer)

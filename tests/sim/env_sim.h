@@ -37,20 +37,20 @@ struct sim *sim_new(uint64_t seed);
 void sim_free(struct sim *sim); /* ends all processes and ghosts, and frees what can be freed */
 
 uint64_t sim_seed(const struct sim *sim);
-uint64_t sim_now(const struct sim *sim); /* ns since the beginning of the world */
+struct duration sim_now(const struct sim *sim); /* the time since the beginning of the world */
 uint64_t sim_hash(const struct sim *sim);
 uint64_t sim_events(const struct sim *sim);
 struct rng *sim_rng(struct sim *sim); /* for the test that drives the world */
 
 bool sim_step(struct sim *sim); /* takes the next event; false: there is none */
-void sim_run(struct sim *sim, uint64_t ns);
+void sim_run(struct sim *sim, struct duration duration);
 /* Runs events until done(arg) is true. done() is called before the first event and after each one.
- * Returns false if it was not true within `ns`. */
-bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, uint64_t ns);
+ * Returns false if it was not true within `duration`. */
+bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, struct duration duration);
 
-/* Calls fn(arg) once after `ns`. The call belongs to the test and not to a process. It cannot be
- * canceled. */
-void sim_after(struct sim *sim, uint64_t ns, void (*fn)(void *arg), void *arg);
+/* Calls fn(arg) once after `duration`. The call belongs to the test and not to a process. It cannot
+ * be canceled. */
+void sim_after(struct sim *sim, struct duration duration, void (*fn)(void *arg), void *arg);
 
 /* ---- log and failure ---- */
 
@@ -133,7 +133,7 @@ void *sim_process_get(const struct sim_process *process);
 struct sim_host *sim_process_host(struct sim_process *process);
 bool sim_process_is_ghost(const struct sim_process *process);
 struct env *sim_process_env(struct sim_process *process);
-uint64_t sim_env_clock(const struct env *env); /* ahead of sim_now while the env is busy */
+struct duration sim_env_clock(const struct env *env); /* ahead of sim_now while the env is busy */
 
 /* ---- death of a process ---- */
 
@@ -216,17 +216,17 @@ void sim_forget_words(struct sim_host *host);
 /* Called for each successful write of a living process. `durable`: from when on its bytes survive a
  * loss of power. UINT64_MAX: only after a sync. */
 typedef void sim_write_seen(void *arg, struct sim_host *host, const char *path, const void *data,
-                            size_t n, uint64_t at, uint64_t durable);
+                            size_t n, uint64_t at, struct duration durable);
 void sim_see_writes(struct sim *sim, sim_write_seen *seen, void *arg);
 
 /* Every file call takes `factor` times as long. 1 at first. */
 void sim_slow_disk(struct sim_host *host, unsigned factor);
 /* No file call takes much longer than the others by chance. */
 void sim_steady_disk(struct sim_host *host);
-/* Every file call that has to wait for the device takes `ns` longer. 0 at first. */
-void sim_delay_disk(struct sim_host *host, uint64_t ns);
-/* No file call that begins from now on returns before `ns` are over. */
-void sim_hang_disk(struct sim_host *host, uint64_t ns);
+/* Every file call that has to wait for the device takes `duration` longer. 0 at first. */
+void sim_delay_disk(struct sim_host *host, struct duration duration);
+/* No file call that begins from now on returns before `duration` are over. */
+void sim_hang_disk(struct sim_host *host, struct duration duration);
 
 /* ---- network ---- */
 
@@ -248,21 +248,21 @@ void sim_heal_all(struct sim *sim);
 void sim_imitate_tcp(struct sim *sim);
 /* Each stream of this host sends at most so many bytes in a second. 0: there is no limit. */
 void sim_throttle(struct sim_host *host, size_t bytes_per_s);
-/* Each connection to a name begins `ns` later. One to an address of sim_find_ip does not. */
-void sim_delay_lookups(struct sim *sim, uint64_t ns);
+/* Each connection to a name begins `duration` later. One to an address of sim_find_ip does not. */
+void sim_delay_lookups(struct sim *sim, struct duration duration);
 /* Returns the IPv4 address of a name or of an address in text form. 0: there is no such host. */
 uint32_t sim_find_ip(struct sim *sim, const char *name);
 void sim_hide_name(struct sim_host *host, bool hidden); /* nobody can resolve its name */
 void sim_reset(struct sim *sim, struct sim_host *a, struct sim_host *b);
 /* Connections of this host may have ended without its knowledge, because the message is on its way.
  * Returns when the last of these messages arrives. 0: there is none. */
-uint64_t sim_told_last(struct sim *sim, const struct sim_host *host);
-/* Sets the shortest and the usual longest latency between two hosts, in one direction, ns. At first
+struct duration sim_told_last(struct sim *sim, const struct sim_host *host);
+/* Sets the shortest and the usual longest latency between two hosts, in one direction. At first
  * they are 50 and 300 us. */
-void sim_latency(struct sim *sim, uint64_t least, uint64_t most);
-/* Puts a host at another site: everything between it and another machine takes `ns` longer, in each
- * direction. */
-void sim_host_distance(struct sim_host *host, uint64_t ns);
+void sim_latency(struct sim *sim, struct duration least, struct duration most);
+/* Puts a host at another site: everything between it and another machine takes `duration` longer,
+ * in each direction. */
+void sim_host_distance(struct sim_host *host, struct duration duration);
 uint64_t sim_host_received(const struct sim_host *host); /* bytes that were sent to it so far */
 
 #endif

@@ -12,10 +12,10 @@
 
 static bool event_is_before(const struct event *a, const struct event *b)
 {
-    if (a->time != b->time) {
-        return a->time < b->time;
+    if (!time_eq(a->time, b->time)) {
+        return time_lt(a->time, b->time);
     }
-    return a->due != b->due ? a->due < b->due : a->seq < b->seq;
+    return !time_eq(a->due, b->due) ? time_lt(a->due, b->due) : a->seq < b->seq;
 }
 
 static void events_place(struct events *events, size_t i, struct event *event)
@@ -78,7 +78,7 @@ static struct event *events_take_at(struct events *events, size_t i)
     return event;
 }
 
-struct event *events_add(struct events *events, uint64_t time, enum event_kind kind,
+struct event *events_add(struct events *events, struct duration time, enum event_kind kind,
                          struct sim_env *env, void (*fn)(void *), void *arg)
 {
     struct event *event = mem_new(sizeof *event);
@@ -93,7 +93,7 @@ struct event *events_add(struct events *events, uint64_t time, enum event_kind k
     return event;
 }
 
-static void events_hold(struct events *events, struct event *event, uint64_t time)
+static void events_hold(struct events *events, struct event *event, struct duration time)
 {
     event->time = time;
     event->env->held = event;
@@ -101,7 +101,7 @@ static void events_hold(struct events *events, struct event *event, uint64_t tim
 }
 
 /* The waiting event of this env has left the heap. The next one takes its place. */
-static void events_hold_next(struct events *events, struct sim_env *env, uint64_t time)
+static void events_hold_next(struct events *events, struct sim_env *env, struct duration time)
 {
     env->held = nullptr;
     while (env->waiting && !env->held) {
@@ -148,7 +148,7 @@ void events_park(struct events *events, struct event *event)
 void events_cancel(struct events *events, struct event *event)
 {
     struct sim_env *env = event->env;
-    uint64_t time = event->time;
+    struct duration time = event->time;
     if (event->place == SIZE_MAX) {
         event->canceled = true;
         return;

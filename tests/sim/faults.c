@@ -71,7 +71,7 @@ void fault_check_told(struct sim_host *host)
      * builds the index again. */
     bool derived = !writes && strstr(path, "index");
     if (struck->times > 0 && !derived &&
-        !sim_run_until(sim_host_sim(host), fault_was_logged, host, ENV_S)) {
+        !sim_run_until(sim_host_sim(host), fault_was_logged, host, SECONDS(1))) {
         sim_fail(sim_host_sim(host), "%s: %s %s failed, and no line of its log names that file",
                  sim_host_name(host), calls[struck->call], path);
     }
@@ -141,7 +141,7 @@ static uint64_t rot_wal_end(const struct buf *file)
 static bool rot_read_byte(struct sim_host *host, const char *path, uint64_t at, uint8_t *byte)
 {
     struct disk_node *node;
-    if (disk_open(sim_host_disk(host), path, false, false, 0, &node)) {
+    if (disk_open(sim_host_disk(host), path, false, false, DURATION_ZERO, &node)) {
         return false;
     }
     bool there = disk_read(node, byte, 1, at) == 1;

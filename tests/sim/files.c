@@ -14,10 +14,9 @@
 
 #include <string.h>
 
-#define US 1000ull
-/* Maximum time of one file call, ns, also on a very slow disk. After a test has made the disk fast
+/* Maximum time of one file call, also on a very slow disk. After a test has made the disk fast
  * again, the last slow call may still take this long. */
-#define CALL_MOST (10 * ENV_S)
+constexpr struct duration CALL_MOST = SECONDS(10);
 
 struct env_file {
     struct env_stream_head head;
@@ -31,7 +30,7 @@ struct env_file {
 struct call {
     struct sim_env *env;
     struct sim_process *process;
-    uint64_t begun, ended;
+    struct duration begun, ended;
     int code;   /* error of a planned fault; 0: none */
     bool crash; /* the process dies inside this call */
 };
@@ -84,21 +83,24 @@ static int files_fault_error(struct sim_host *host, enum sim_call what, const ch
 /* Every file call begins here. The function decides how long it takes, whether it fails, and
  * whether the process dies in it. */
 static struct call call_begin(struct sim_process *p, enum sim_call what, const char *path,
-                              uint64_t least, uint64_t most, size_t bytes, bool creating)
+                              struct duration least, struct duration most, size_t bytes,
+                              bool creating)
 {
     struct sim_env *e = p->sim->current; /* a file may move between threads */
     struct call call = {.env = e, .process = p};
     CHECK(e && e->process == p);
     call.begun = e->clock;
     disk_settle(p->disk, p->sim->now);
-    uint64_t took = rng_between(&p->sched, least, most) + bytes / 2; /* 2 GB/s */
-    if (most >= 100 * US && rng_chance(&p->sched, 1) && !p->host->is_disk_steady) {
-        took += rng_between(&p->sched, 5 * ENV_MS, 100 * ENV_MS); /* sometimes a disk is slow */
+    struct duration took = time_add(rng_duration(&p->sched, least, most),
+                                    NANOSECONDS(bytes / 2)); /* 2 GB/s */
+    if (time_ge(most, MICROSECONDS(100)) && rng_chance(&p->sched, 1) && !p->host->is_disk_steady) {
+        took = time_add(took, rng_duration(&p->sched, MILLISECONDS(5),
+                                           MILLISECONDS(100))); /* sometimes a disk is slow */
     }
-    took *= p->host->slow;
-    took += most >= 100 * US ? p->host->disk_delay : 0;
-    call.ended = call.begun > p->host->disk_hangs_until ? call.begun : p->host->disk_hangs_until;
-    call.ended += took < CALL_MOST ? took : CALL_MOST;
+    took = duration_mul(took, p->host->slow);
+    took = time_add(took, time_ge(most, MICROSECONDS(100)) ? p->host->disk_delay : DURATION_ZERO);
+    call.ended = time_max(call.begun, p->host->disk_hangs_until);
+    call.ended = time_add(call.ended, time_min(took, CALL_MOST));
     sim_hash_add(p->sim, (uint64_t)what << 32 | bytes);
     if (p->ghost) {
         return call;
@@ -117,11 +119,11 @@ static void call_end(struct call *call)
 {
     struct sim_process *p = call->process;
     if (call->crash && !p->ghost) {
-        uint64_t when = call->ended;
+        struct duration when = call->ended;
         if (rng_chance(&p->host->rng, 70)) {
             when = rng_chance(&p->host->rng, 50)
                        ? call->begun
-                       : rng_between(&p->host->rng, call->begun, call->ended);
+                       : rng_duration(&p->host->rng, call->begun, call->ended);
         }
         process_die(p, p->host->crash_kind, when);
     }
@@ -137,7 +139,7 @@ static bool files_will_create(struct env *env, const char *path, int flags)
 {
     struct disk_node *node = nullptr;
     struct disk *disk = files_process(env)->disk;
-    if (!(flags & ENV_CREATE) || disk_open(disk, path, false, false, 0, &node)) {
+    if (!(flags & ENV_CREATE) || disk_open(disk, path, false, false, DURATION_ZERO, &node)) {
         return flags & ENV_CREATE;
     }
     disk_release(disk, node);
@@ -147,8 +149,8 @@ static bool files_will_create(struct env *env, const char *path, int flags)
 int sim_open(struct env *env, const char *path, int flags, struct env_file **file,
              struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_OPEN, path, 5 * US, 60 * US, 0,
-                                  files_will_create(env, path, flags));
+    struct call call = call_begin(files_process(env), SIM_OPEN, path, MICROSECONDS(5),
+                                  MICROSECONDS(60), 0, files_will_create(env, path, flags));
     struct disk *disk = call.process->disk;
     struct disk_node *node = nullptr;
     int rv = call.code;
@@ -180,7 +182,8 @@ static bool files_is_aligned(const struct env_file *file, const void *data, size
 int sim_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t *got,
               struct errmsg *em)
 {
-    struct call call = call_begin(file->process, SIM_READ, file->path, 1 * US, 8 * US, n, false);
+    struct call call = call_begin(file->process, SIM_READ, file->path, MICROSECONDS(1),
+                                  MICROSECONDS(8), n, false);
     CHECK(file->flags & ENV_READ);
     CHECK(files_is_aligned(file, data, n, at));
     *got = call.code ? 0 : disk_read(file->node, data, n, at);
@@ -189,7 +192,7 @@ int sim_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t *
 }
 
 static void files_report_write(const struct call *call, const struct env_file *file,
-                               const void *data, size_t n, uint64_t at, uint64_t durable)
+                               const void *data, size_t n, uint64_t at, struct duration durable)
 {
     struct sim *sim = call->process->sim;
     if (sim->write_seen && !call->process->ghost) {
@@ -200,8 +203,9 @@ static void files_report_write(const struct call *call, const struct env_file *f
 int sim_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at, struct errmsg *em)
 {
     bool durable = file->flags & ENV_DURABLE;
-    struct call call = call_begin(file->process, SIM_WRITE, file->path, (durable ? 60 : 2) * US,
-                                  (durable ? 400 : 10) * US, n, false);
+    struct call call = call_begin(file->process, SIM_WRITE, file->path,
+                                  MICROSECONDS(durable ? 60 : 2), MICROSECONDS(durable ? 400 : 10),
+                                  n, false);
     struct disk *disk = call.process->disk;
     CHECK(file->flags & ENV_WRITE);
     CHECK(files_is_aligned(file, data, n, at));
@@ -219,8 +223,8 @@ int sim_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at, s
 
 int sim_sync(struct env_file *file, struct errmsg *em)
 {
-    struct call call = call_begin(file->process, SIM_SYNC, file->path, 200 * US, 2000 * US, 0,
-                                  false);
+    struct call call = call_begin(file->process, SIM_SYNC, file->path, MICROSECONDS(200),
+                                  MICROSECONDS(2000), 0, false);
     if (call.code) {
         disk_sync_failed(file->node);
     } else {
@@ -232,8 +236,8 @@ int sim_sync(struct env_file *file, struct errmsg *em)
 
 int sim_truncate(struct env_file *file, uint64_t size, struct errmsg *em)
 {
-    struct call call = call_begin(file->process, SIM_TRUNCATE, file->path, 5 * US, 50 * US, 0,
-                                  false);
+    struct call call = call_begin(file->process, SIM_TRUNCATE, file->path, MICROSECONDS(5),
+                                  MICROSECONDS(50), 0, false);
     CHECK(file->flags & ENV_WRITE);
     if (!call.code) {
         disk_truncate(call.process->disk, file->node, size, call.begun);
@@ -268,7 +272,8 @@ const char *files_first_open(const struct sim_process *process)
 
 int sim_rename(struct env *env, const char *from, const char *to, struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_RENAME, from, 10 * US, 50 * US, 0, false);
+    struct call call = call_begin(files_process(env), SIM_RENAME, from, MICROSECONDS(10),
+                                  MICROSECONDS(50), 0, false);
     int rv = call.code ? call.code : disk_rename(call.process->disk, from, to, call.begun);
     call_end(&call);
     return rv ? files_set_error(em, rv, "rename", from) : 0;
@@ -276,7 +281,8 @@ int sim_rename(struct env *env, const char *from, const char *to, struct errmsg 
 
 int sim_unlink(struct env *env, const char *path, struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_UNLINK, path, 10 * US, 50 * US, 0, false);
+    struct call call = call_begin(files_process(env), SIM_UNLINK, path, MICROSECONDS(10),
+                                  MICROSECONDS(50), 0, false);
     int rv = call.code ? call.code : disk_unlink(call.process->disk, path, call.begun);
     call_end(&call);
     return rv ? files_set_error(em, rv, "remove", path) : 0;
@@ -284,7 +290,8 @@ int sim_unlink(struct env *env, const char *path, struct errmsg *em)
 
 int sim_mkdir(struct env *env, const char *path, struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_MKDIR, path, 10 * US, 50 * US, 0, false);
+    struct call call = call_begin(files_process(env), SIM_MKDIR, path, MICROSECONDS(10),
+                                  MICROSECONDS(50), 0, false);
     int rv = call.code ? call.code : disk_mkdir(call.process->disk, path, call.begun);
     call_end(&call);
     return rv ? files_set_error(em, rv, "create directory", path) : 0;
@@ -292,8 +299,8 @@ int sim_mkdir(struct env *env, const char *path, struct errmsg *em)
 
 int sim_sync_dir(struct env *env, const char *path, struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_SYNC_DIR, path, 200 * US, 2000 * US, 0,
-                                  false);
+    struct call call = call_begin(files_process(env), SIM_SYNC_DIR, path, MICROSECONDS(200),
+                                  MICROSECONDS(2000), 0, false);
     int rv = call.code ? call.code : disk_sync_dir(call.process->disk, path, call.ended);
     call_end(&call);
     return rv ? files_set_error(em, rv, "sync directory", path) : 0;
@@ -302,7 +309,8 @@ int sim_sync_dir(struct env *env, const char *path, struct errmsg *em)
 int sim_list_dir(struct env *env, const char *path, void (*entry)(void *arg, const char *name),
                  void *arg, struct errmsg *em)
 {
-    struct call call = call_begin(files_process(env), SIM_READ, path, 5 * US, 50 * US, 0, false);
+    struct call call = call_begin(files_process(env), SIM_READ, path, MICROSECONDS(5),
+                                  MICROSECONDS(50), 0, false);
     int rv = call.code;
     call_end(&call);
     if (!rv) {

@@ -42,12 +42,12 @@ static struct buf *history_out(struct history *h)
     return &h->files[h->n_files - 1]->bytes;
 }
 
-static size_t history_begin_event(struct history *h, enum event_type type, uint64_t wall_us,
+static size_t history_begin_event(struct history *h, enum event_type type, struct wall_time wall,
                                   uint16_t flags)
 {
     struct buf *out = history_out(h);
     size_t at = out->len;
-    buf_u32(out, (uint32_t)(wall_us / 1000000));
+    buf_u32(out, (uint32_t)(wall_time_s(wall)));
     buf_u8(out, type);
     buf_u32(out, h->server_id);
     buf_u32(out, 0);
@@ -66,15 +66,15 @@ static void history_end_event(struct history *h, size_t at)
     event_crc_set(out->data + at, out->len - at);
 }
 
-static void history_put_format(struct history *h, uint64_t wall_us, bool restart)
+static void history_put_format(struct history *h, struct wall_time wall, bool restart)
 {
     struct buf *out = history_out(h);
     char version[50] = {};
-    size_t at = history_begin_event(h, EVENT_FORMAT_DESCRIPTION, wall_us, 0);
+    size_t at = history_begin_event(h, EVENT_FORMAT_DESCRIPTION, wall, 0);
     snprintf(version, sizeof version, "%s", h->version);
     buf_u16(out, 4);
     buf_bytes(out, version, sizeof version);
-    buf_u32(out, restart ? (uint32_t)(wall_us / 1000000) : 0);
+    buf_u32(out, restart ? (uint32_t)(wall_time_s(wall)) : 0);
     buf_u8(out, EVENT_HEADER_SIZE);
     if (h->flavour == FLAVOUR_MYSQL) {
         buf_bytes(out, mysql_lengths, sizeof mysql_lengths);
@@ -93,13 +93,14 @@ static void history_clear_in_use(struct history *h)
     history_out(h)->data[EVENT_MAGIC_SIZE + FLAGS_OFFSET] &= (uint8_t)~IN_USE;
 }
 
-static void history_put_query(struct history *h, uint64_t wall_us, uint16_t flags, const char *text)
+static void history_put_query(struct history *h, struct wall_time wall, uint16_t flags,
+                              const char *text)
 {
     static const uint8_t vars[] = {0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x20, 0x00, 0xa0,
                                    0x45, 0x00, 0x00, 0x00, 0x00, 0x06, 0x03, 's',  't',
                                    'd',  0x04, 0xff, 0x00, 0xff, 0x00, 0xff, 0x00};
     struct buf *out = history_out(h);
-    size_t at = history_begin_event(h, EVENT_QUERY, wall_us, flags);
+    size_t at = history_begin_event(h, EVENT_QUERY, wall, flags);
     buf_u32(out, 23);
     buf_u32(out, 0);
     buf_u8(out, 1);
@@ -111,10 +112,10 @@ static void history_put_query(struct history *h, uint64_t wall_us, uint16_t flag
     history_end_event(h, at);
 }
 
-static void history_put_table_map(struct history *h, uint64_t wall_us)
+static void history_put_table_map(struct history *h, struct wall_time wall)
 {
     struct buf *out = history_out(h);
-    size_t at = history_begin_event(h, EVENT_TABLE_MAP, wall_us, 0);
+    size_t at = history_begin_event(h, EVENT_TABLE_MAP, wall, 0);
     buf_u48(out, h->next_table);
     buf_u16(out, 1);
     buf_u8(out, 1);
@@ -129,11 +130,11 @@ static void history_put_table_map(struct history *h, uint64_t wall_us)
     history_end_event(h, at);
 }
 
-static void history_put_rows(struct history *h, uint64_t wall_us, size_t bytes, bool last)
+static void history_put_rows(struct history *h, struct wall_time wall, size_t bytes, bool last)
 {
     struct buf *out = history_out(h);
     bool mysql = h->flavour == FLAVOUR_MYSQL;
-    size_t at = history_begin_event(h, mysql ? EVENT_WRITE_ROWS : EVENT_WRITE_ROWS_V1, wall_us, 0);
+    size_t at = history_begin_event(h, mysql ? EVENT_WRITE_ROWS : EVENT_WRITE_ROWS_V1, wall, 0);
     buf_u48(out, h->next_table);
     buf_u16(out, last ? 1 : 0);
     if (mysql) {
@@ -155,16 +156,16 @@ static void history_put_rows(struct history *h, uint64_t wall_us, size_t bytes, 
     history_end_event(h, at);
 }
 
-static void history_put_xid(struct history *h, uint64_t wall_us)
+static void history_put_xid(struct history *h, struct wall_time wall)
 {
-    size_t at = history_begin_event(h, EVENT_XID, wall_us, 0);
+    size_t at = history_begin_event(h, EVENT_XID, wall, 0);
     buf_u64(history_out(h), ++h->next_xid);
     history_end_event(h, at);
 }
 
-static void history_put_encryption(struct history *h, uint64_t wall_us)
+static void history_put_encryption(struct history *h, struct wall_time wall)
 {
-    size_t at = history_begin_event(h, EVENT_START_ENCRYPTION, wall_us, IGNORABLE);
+    size_t at = history_begin_event(h, EVENT_START_ENCRYPTION, wall, IGNORABLE);
     buf_u8(history_out(h), 1);
     buf_u32(history_out(h), 1);
     rng_bytes(&h->rng, buf_extend(history_out(h), 12), 12);
@@ -198,32 +199,32 @@ static void history_put_gtids(struct history *h, bool restart)
     h->files[h->n_files - 1]->said = said;
 }
 
-static void history_put_head(struct history *h, uint64_t wall_us, bool restart)
+static void history_put_head(struct history *h, struct wall_time wall, bool restart)
 {
     struct buf *out = history_out(h);
     bool mysql = h->flavour == FLAVOUR_MYSQL;
     if (h->encrypted && !mysql) {
-        history_put_encryption(h, wall_us);
+        history_put_encryption(h, wall);
     }
-    size_t at = history_begin_event(h, mysql ? EVENT_PREVIOUS_GTIDS : EVENT_GTID_LIST, wall_us,
+    size_t at = history_begin_event(h, mysql ? EVENT_PREVIOUS_GTIDS : EVENT_GTID_LIST, wall,
                                     mysql ? IGNORABLE : 0);
     history_put_gtids(h, restart);
     history_end_event(h, at);
     if (!mysql) {
         const char *name = h->files[h->n_files - 1]->name;
-        at = history_begin_event(h, EVENT_BINLOG_CHECKPOINT, wall_us, 0);
+        at = history_begin_event(h, EVENT_BINLOG_CHECKPOINT, wall, 0);
         buf_u32(out, (uint32_t)strlen(name));
         buf_str(out, name);
         history_end_event(h, at);
     }
 }
 
-void history_begin_file(struct history *h, uint64_t wall_us, bool restart)
+void history_begin_file(struct history *h, struct wall_time wall, bool restart)
 {
     struct history_file *f = mem_new(sizeof *f);
     snprintf(f->name, sizeof f->name, "mysql-bin.%06zu", h->n_files + 1);
     if (h->n_files > 0 && !restart) {
-        size_t at = history_begin_event(h, EVENT_ROTATE, wall_us, 0);
+        size_t at = history_begin_event(h, EVENT_ROTATE, wall, 0);
         buf_u64(history_out(h), EVENT_MAGIC_SIZE);
         buf_str(history_out(h), f->name);
         history_end_event(h, at);
@@ -240,13 +241,13 @@ void history_begin_file(struct history *h, uint64_t wall_us, bool restart)
     f->first_txn = h->n_txns;
     h->sequence = 0;
     buf_bytes(&f->bytes, EVENT_MAGIC, EVENT_MAGIC_SIZE);
-    history_put_format(h, wall_us, restart);
-    history_put_head(h, wall_us, restart);
+    history_put_format(h, wall, restart);
+    history_put_head(h, wall, restart);
 }
 
-void history_stop(struct history *h, uint64_t wall_us)
+void history_stop(struct history *h, struct wall_time wall)
 {
-    history_end_event(h, history_begin_event(h, EVENT_STOP, wall_us, 0));
+    history_end_event(h, history_begin_event(h, EVENT_STOP, wall, 0));
     history_clear_in_use(h);
 }
 
@@ -259,14 +260,14 @@ static size_t history_lenenc_size(uint64_t v)
 
 /* This event comes first, but it contains the size of the whole transaction. `rest`: the size of
  * everything that follows. */
-static void history_put_mysql_gtid(struct history *h, uint64_t wall_us, bool ddl, size_t rest)
+static void history_put_mysql_gtid(struct history *h, struct wall_time wall, bool ddl, size_t rest)
 {
     struct buf *out = history_out(h);
     size_t fixed = EVENT_HEADER_SIZE + GTID_POST_HEADER + 7 + 4 + EVENT_CRC_SIZE, n = fixed + 1;
     while (n != fixed + history_lenenc_size(n + rest)) {
         n = fixed + history_lenenc_size(n + rest);
     }
-    size_t at = history_begin_event(h, EVENT_GTID, wall_us, 0);
+    size_t at = history_begin_event(h, EVENT_GTID, wall, 0);
     buf_u8(out, ddl ? 1 : 0);
     buf_bytes(out, h->uuid, sizeof h->uuid);
     buf_u64(out, h->next_gno);
@@ -274,7 +275,7 @@ static void history_put_mysql_gtid(struct history *h, uint64_t wall_us, bool ddl
     buf_u64(out, (uint64_t)h->sequence);
     buf_u64(out, (uint64_t)++h->sequence);
     for (int i = 0; i < 7; i++) {
-        buf_u8(out, (uint8_t)(wall_us >> (8 * i)));
+        buf_u8(out, (uint8_t)(wall_time_us(wall) >> (8 * i)));
     }
     buf_lenenc(out, n + rest);
     buf_u32(out, 90704);
@@ -282,11 +283,11 @@ static void history_put_mysql_gtid(struct history *h, uint64_t wall_us, bool ddl
     CHECK(out->len - at == n);
 }
 
-static void history_put_mariadb_gtid(struct history *h, uint64_t wall_us, bool ddl,
+static void history_put_mariadb_gtid(struct history *h, struct wall_time wall, bool ddl,
                                      bool transactional)
 {
     struct buf *out = history_out(h);
-    size_t at = history_begin_event(h, EVENT_MARIADB_GTID, wall_us, SUPPRESS_USE), body = out->len;
+    size_t at = history_begin_event(h, EVENT_MARIADB_GTID, wall, SUPPRESS_USE), body = out->len;
     uint8_t flags = ddl ? GTID_STANDALONE | GTID_ALLOW_PARALLEL | GTID_DDL
                         : (uint8_t)(GTID_ALLOW_PARALLEL | (transactional ? GTID_TRANSACTIONAL : 0));
     if (h->group && !ddl) {
@@ -304,50 +305,50 @@ static void history_put_mariadb_gtid(struct history *h, uint64_t wall_us, bool d
     history_end_event(h, at);
 }
 
-static void history_put_annotate(struct history *h, uint64_t wall_us)
+static void history_put_annotate(struct history *h, struct wall_time wall)
 {
-    size_t at = history_begin_event(h, EVENT_ANNOTATE_ROWS, wall_us, 0);
+    size_t at = history_begin_event(h, EVENT_ANNOTATE_ROWS, wall, 0);
     buf_printf(history_out(h), "insert into t values (%llu, ?)", (unsigned long long)h->next_xid);
     history_end_event(h, at);
 }
 
 /* Writes everything except the GTID event. */
 static void history_put_body(struct history *h, enum history_kind kind, size_t bytes,
-                             uint64_t wall_us)
+                             struct wall_time wall)
 {
     bool mysql = h->flavour == FLAVOUR_MYSQL;
     char text[96];
     if (kind == HISTORY_DDL) {
         snprintf(text, sizeof text, "create table t%llu(a int)", (unsigned long long)h->next_gno);
-        history_put_query(h, wall_us, 0, text);
+        history_put_query(h, wall, 0, text);
         return;
     }
     if (mysql) {
-        history_put_query(h, wall_us, SUPPRESS_USE, "BEGIN");
+        history_put_query(h, wall, SUPPRESS_USE, "BEGIN");
     } else {
-        history_put_annotate(h, wall_us);
+        history_put_annotate(h, wall);
     }
     h->next_table++;
-    history_put_table_map(h, wall_us);
+    history_put_table_map(h, wall);
     /* sometimes all bytes are in one event, so that events of any size occur */
     size_t chunk = rng_chance(&h->rng, 20) ? bytes + 1 : ROWS_CHUNK;
     do {
         size_t n = bytes < chunk ? bytes : chunk;
         bytes -= n;
-        history_put_rows(h, wall_us, n, bytes == 0);
+        history_put_rows(h, wall, n, bytes == 0);
     } while (bytes > 0);
     if (h->savepoint) {
         snprintf(text, sizeof text, "SAVEPOINT `%s`", h->savepoint);
-        history_put_query(h, wall_us, SUPPRESS_USE, text);
+        history_put_query(h, wall, SUPPRESS_USE, text);
     }
     if (kind == HISTORY_ROWS) {
-        history_put_xid(h, wall_us);
+        history_put_xid(h, wall);
     } else {
-        history_put_query(h, wall_us, SUPPRESS_USE, "COMMIT");
+        history_put_query(h, wall, SUPPRESS_USE, "COMMIT");
     }
 }
 
-size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint64_t wall_us,
+size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, struct wall_time wall,
                    bool group_end)
 {
     struct buf *out = history_out(h);
@@ -357,17 +358,17 @@ size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint
         /* the body is made twice: to know its size, and then in its place */
         struct rng rng = h->rng;
         uint64_t xid = h->next_xid, table = h->next_table;
-        history_put_body(h, kind, bytes, wall_us);
+        history_put_body(h, kind, bytes, wall);
         size_t rest = out->len - start;
         out->len = start;
         h->rng = rng;
         h->next_xid = xid;
         h->next_table = table;
-        history_put_mysql_gtid(h, wall_us, ddl, rest);
+        history_put_mysql_gtid(h, wall, ddl, rest);
     } else {
-        history_put_mariadb_gtid(h, wall_us, ddl, kind == HISTORY_ROWS);
+        history_put_mariadb_gtid(h, wall, ddl, kind == HISTORY_ROWS);
     }
-    history_put_body(h, kind, bytes, wall_us);
+    history_put_body(h, kind, bytes, wall);
     struct history_txn t = {
         .file = h->n_files - 1, .start = start, .end = out->len, .group_end = group_end};
     t.gtid = (struct gtid){.flavour = h->flavour, .gno = h->next_gno++};
@@ -384,14 +385,15 @@ size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint
     return h->n_txns++;
 }
 
-void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes, uint64_t wall_us)
+void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes,
+                       struct wall_time wall)
 {
     uint8_t own[sizeof h->uuid];
     uint64_t next = h->next_gno;
     memcpy(own, h->uuid, sizeof own);
     memcpy(h->uuid, gtid->uuid, sizeof own);
     h->next_gno = gtid->gno;
-    history_txn(h, HISTORY_ROWS, bytes, wall_us, true);
+    history_txn(h, HISTORY_ROWS, bytes, wall, true);
     h->next_gno = !memcmp(own, gtid->uuid, sizeof own) && gtid->gno >= next ? gtid->gno + 1 : next;
     memcpy(h->uuid, own, sizeof own);
 }
@@ -412,14 +414,14 @@ void history_cut(struct history *h, size_t file, uint64_t pos)
     }
 }
 
-void history_local(struct history *h, uint64_t gno, uint64_t wall_us)
+void history_local(struct history *h, uint64_t gno, struct wall_time wall)
 {
     struct gtid gtid = {.flavour = FLAVOUR_MARIADB, .server = h->server_id, .gno = gno};
     uint64_t next = h->next_gno;
     CHECK(h->flavour == FLAVOUR_MARIADB && gtid_set_add(h->logged, &gtid) == 0);
     h->next_gno = gno;
-    history_put_mariadb_gtid(h, wall_us, true, false);
-    history_put_query(h, wall_us, 0, "drop table if exists t");
+    history_put_mariadb_gtid(h, wall, true, false);
+    history_put_query(h, wall, 0, "drop table if exists t");
     h->next_gno = next;
 }
 

@@ -65,24 +65,25 @@ struct history_file *history_find(struct history *h, const char *name, size_t *i
 
 /* Begins the next file. restart: the server was started (`created` is set). Otherwise it is a
  * rotation, and the previous file ends with a ROTATE. */
-void history_begin_file(struct history *h, uint64_t wall_us, bool restart);
-void history_stop(struct history *h, uint64_t wall_us); /* an orderly shutdown: writes STOP */
+void history_begin_file(struct history *h, struct wall_time wall, bool restart);
+void history_stop(struct history *h, struct wall_time wall); /* an orderly shutdown: writes STOP */
 /* If the server is killed, the newest file stays as it is. A MySQL server clears the in-use bit at
  * its next start. */
 
 /* Appends a transaction with about `bytes` bytes of rows. Returns its index in h->txns. */
-size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, uint64_t wall_us,
+size_t history_txn(struct history *h, enum history_kind kind, size_t bytes, struct wall_time wall,
                    bool group_end);
 
 /* MySQL: appends a transaction of another server, as a replica does. */
-void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes, uint64_t wall_us);
+void history_replicate(struct history *h, const struct gtid *gtid, size_t bytes,
+                       struct wall_time wall);
 /* Removes everything after this position, as a rewind does. */
 void history_cut(struct history *h, size_t file, uint64_t pos);
 
 /* MariaDB: appends a transaction that the server logs for itself while it is a replica, such as a
  * statement of a dump that is being loaded. It is in the file, but not in h->txns. A replica that
  * is level with the master must not get it. */
-void history_local(struct history *h, uint64_t gno, uint64_t wall_us);
+void history_local(struct history *h, uint64_t gno, struct wall_time wall);
 
 /* Returns the index of the transaction with this GTID; SIZE_MAX: there is none. */
 size_t history_txn_of(const struct history *h, const struct gtid *gtid);

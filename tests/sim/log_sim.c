@@ -13,9 +13,9 @@ static struct sim *caught_sim; /* its log is printed if an abort or a signal end
 static void log_keep_line(struct sim *sim, const char *who, char level, const char *line)
 {
     char *to = sim->log + sim->log_next * LOG_LINE_BYTES;
-    uint64_t t = sim_time(sim);
-    snprintf(to, LOG_LINE_BYTES, "%4llu.%06llu %-16s %c %s", (unsigned long long)(t / ENV_S),
-             (unsigned long long)(t % ENV_S / 1000), who, level, line);
+    struct duration t = sim_time(sim);
+    snprintf(to, LOG_LINE_BYTES, "%4llu.%06llu %-16s %c %s", (unsigned long long)duration_s(t),
+             (unsigned long long)(duration_us(t) % 1000000), who, level, line);
     sim->log_next = (sim->log_next + 1) % LOG_LINES;
     sim->log_count++;
     if (sim->verbose) {
@@ -65,9 +65,9 @@ void sim_dump(struct sim *sim, FILE *to)
                 sim->log + (sim->log_next + LOG_LINES - n + i) % LOG_LINES * LOG_LINE_BYTES);
     }
     fprintf(to, "seed=%llu time=%llu.%06llu events=%llu hash=%016llx\n",
-            (unsigned long long)sim->seed, (unsigned long long)(sim->now / ENV_S),
-            (unsigned long long)(sim->now % ENV_S / 1000), (unsigned long long)sim->n_events,
-            (unsigned long long)sim->hash);
+            (unsigned long long)sim->seed, (unsigned long long)duration_s(sim->now),
+            (unsigned long long)(duration_us(sim->now) % 1000000),
+            (unsigned long long)sim->n_events, (unsigned long long)sim->hash);
     fflush(to);
 }
 

@@ -136,7 +136,7 @@ static struct source_sim_options choose_source(struct rng *rng, enum flavour fla
     struct source_sim_options o = source_sim_defaults(flavour);
     o.clients = (unsigned)rng_between(rng, 1, 12);
     /* up to 128 ms, so that faults happen while clients are working */
-    o.think_ns = (1ull << rng_below(rng, 8)) * ENV_MS;
+    o.think_time = MILLISECONDS(1ull << rng_below(rng, 8));
     o.rotate = (unsigned)rng_below(rng, 5);
     o.large = rng_chance(rng, 30) ? 20 : 1;
     o.huge = rng_chance(rng, 3) ? 17000000 : 0;
@@ -228,17 +228,18 @@ static void crash_host(struct world *w, struct sim_host *host)
     enum sim_crash kind = rng_chance(rng, w->profile->power) ? SIM_POWER : SIM_KILL;
     if (rng_chance(rng, 20)) {
         sim_stop(host); /* an orderly end */
-        sim_run(w->sim, rng_between(rng, ENV_MS, 3 * ENV_S));
+        sim_run(w->sim, rng_duration(rng, MILLISECONDS(1), SECONDS(3)));
         sim_crash(host, kind); /* if it has not ended yet */
     } else if (host == w->node_host && rng_chance(rng, 60)) {
         sim_crash_after(host, rng_between(rng, 1, 60), kind);
-        sim_run(w->sim, rng_between(rng, 10 * ENV_MS, ENV_S));
+        sim_run(w->sim, rng_duration(rng, MILLISECONDS(10), SECONDS(1)));
         sim_crash_after(host, 0, kind);
         sim_crash(host, kind);
     } else {
         sim_crash(host, kind);
     }
-    sim_run(w->sim, rng_between(rng, ENV_MS, rng_chance(rng, 20) ? 5 * ENV_S : 200 * ENV_MS));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(1),
+                                 rng_chance(rng, 20) ? SECONDS(5) : MILLISECONDS(200)));
     if (host == w->app && rng_chance(rng, 50)) {
         replica_sim_forget(w->replica, (size_t)rng_below(rng, 20));
     }
@@ -246,7 +247,7 @@ static void crash_host(struct world *w, struct sim_host *host)
     if (host == w->node_host && rng_chance(rng, 30)) { /* and once more, while it starts */
         w->node_crashes++;
         sim_crash_after(host, rng_between(rng, 1, 40), kind);
-        sim_run(w->sim, ENV_S);
+        sim_run(w->sim, SECONDS(1));
         sim_crash_after(host, 0, kind);
         start_host_if_down(w, host);
     }
@@ -264,7 +265,8 @@ static void disconnect_from_node(struct world *w, struct sim_host *a, struct sim
     if (rng_chance(rng, 70)) {
         sim_cut(w->sim, b, a);
     }
-    sim_run(w->sim, rng_between(rng, ENV_MS, rng_chance(rng, 20) ? 12 * ENV_S : 300 * ENV_MS));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(1),
+                                 rng_chance(rng, 20) ? SECONDS(12) : MILLISECONDS(300)));
     sim_heal_all(w->sim);
 }
 
@@ -281,15 +283,15 @@ static void fail_disk(struct world *w)
     if (rng_chance(rng, 30)) { /* the fault happens while it starts */
         w->node_crashes++;
         sim_crash(w->node_host, rng_chance(rng, 50) ? SIM_POWER : SIM_KILL);
-        sim_run(w->sim, rng_between(rng, ENV_MS, 100 * ENV_MS));
+        sim_run(w->sim, rng_duration(rng, MILLISECONDS(1), MILLISECONDS(100)));
         start_host_if_down(w, w->node_host);
     }
-    sim_run(w->sim, rng_between(rng, 10 * ENV_MS, 2 * ENV_S));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(10), SECONDS(2)));
     fault_check_told(w->node_host);
     if (!sim_host_process(w->node_host) && rng_chance(rng, 30)) {
         /* too early: the disk is still bad */
         start_host_if_down(w, w->node_host);
-        sim_run(w->sim, rng_between(rng, 10 * ENV_MS, ENV_S));
+        sim_run(w->sim, rng_duration(rng, MILLISECONDS(10), SECONDS(1)));
         fault_check_told(w->node_host);
     }
     w->faults += sim_struck(w->node_host)->times > 0;
@@ -297,7 +299,7 @@ static void fail_disk(struct world *w)
     if (rng_chance(rng, 40)) { /* a loss of power loses what a failed sync did not save */
         w->node_crashes++;
         sim_crash(w->node_host, SIM_POWER);
-        sim_run(w->sim, rng_between(rng, ENV_MS, 100 * ENV_MS));
+        sim_run(w->sim, rng_duration(rng, MILLISECONDS(1), MILLISECONDS(100)));
     }
     node_sim_may_fail(w->node, false);
     start_host_if_down(w, w->node_host);
@@ -313,13 +315,13 @@ static bool fault_is_logged(void *arg)
 static void read_changed_bit(struct world *w)
 {
     sim_crash(w->app, SIM_KILL);
-    sim_run(w->sim, 10 * ENV_MS);
+    sim_run(w->sim, MILLISECONDS(10));
     replica_sim_forget(w->replica, source_sim_history(w->source)->n_txns);
     replica_sim_start(w->replica);
     start_host_if_down(w, w->node_host);
     sim_watch(w->node_host, w->rot.path);
     if (w->rot.at >= EVENT_MAGIC_SIZE &&
-        !sim_run_until(w->sim, fault_is_logged, w->node_host, 60 * ENV_S)) {
+        !sim_run_until(w->sim, fault_is_logged, w->node_host, SECONDS(60))) {
         sim_fail(w->sim, "the wrong bit of %s at %" PRIu64 " was read, and nothing was said",
                  w->rot.path, w->rot.at);
     }
@@ -332,14 +334,14 @@ static void repair_changed_bit(struct world *w)
 {
     if (w->janitor) { /* the wrong byte must be read before it is purged */
         sim_crash(w->janitor_host, SIM_KILL);
-        sim_run(w->sim, 200 * ENV_MS);
+        sim_run(w->sim, MILLISECONDS(200));
     }
     if (rot_is_there(w->node_host, &w->rot)) {
         read_changed_bit(w);
     }
     if (w->rot.done) {
         sim_crash(w->node_host, SIM_KILL);
-        sim_run(w->sim, 10 * ENV_MS);
+        sim_run(w->sim, MILLISECONDS(10));
         rot_mend(w->node_host, &w->rot);
         node_sim_may_fail(w->node, false);
         start_host_if_down(w, w->node_host);
@@ -354,10 +356,10 @@ static void change_bit(struct world *w)
     repair_changed_bit(w);
     if (rng_chance(rng, 50)) {
         sim_stop(w->node_host);
-        sim_run(w->sim, 2 * ENV_S);
+        sim_run(w->sim, SECONDS(2));
     }
     sim_crash(w->node_host, rng_chance(rng, 50) ? SIM_POWER : SIM_KILL);
-    sim_run(w->sim, rng_between(rng, ENV_MS, 100 * ENV_MS));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(1), MILLISECONDS(100)));
     w->node_crashes++;
     rot_strike(w->node_host, &w->rot);
     if (strstr(w->rot.path, "/wal-")) {
@@ -368,7 +370,7 @@ static void change_bit(struct world *w)
     node_sim_may_fail(w->node, true);
     sim_forget_words(w->node_host);
     start_host_if_down(w, w->node_host);
-    sim_run(w->sim, rng_between(rng, 100 * ENV_MS, 2 * ENV_S));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(100), SECONDS(2)));
     if (!sim_host_process(w->node_host)) {
         rot_check_refusal(w->node_host, &w->rot);
         w->refusals++;
@@ -423,7 +425,7 @@ static bool node_files_are_whole(struct world *w)
         if (node_sim_same_files(w->node, source_sim_history(w->source), true, &w->em)) {
             return true;
         }
-        sim_run(w->sim, 100 * ENV_MS);
+        sim_run(w->sim, MILLISECONDS(100));
     }
     return false;
 }
@@ -433,7 +435,7 @@ static void start_world(struct world *w)
     source_sim_start(w->source);
     node_sim_start(w->node);
     admin_sim_start(w->admin);
-    if (!sim_run_until(w->sim, admin_sim_done, w->admin, OPERATOR_SECONDS * ENV_S)) {
+    if (!sim_run_until(w->sim, admin_sim_done, w->admin, SECONDS(OPERATOR_SECONDS))) {
         sim_fail(w->sim, "the operator did not get his statements through");
     }
     replica_sim_start(w->replica);
@@ -445,16 +447,16 @@ static void start_world(struct world *w)
 static void purge_at_the_end(struct world *w)
 {
     const struct history *h = source_sim_history(w->source);
-    sim_run(w->sim, PURGE_SECONDS * ENV_S);
-    if (!sim_run_until(w->sim, admin_sim_done, w->janitor, OPERATOR_SECONDS * ENV_S)) {
+    sim_run(w->sim, SECONDS(PURGE_SECONDS));
+    if (!sim_run_until(w->sim, admin_sim_done, w->janitor, SECONDS(OPERATOR_SECONDS))) {
         sim_fail(w->sim, "a purge does not get through");
     }
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     admin_sim_repeat(w->janitor);
-    if (!sim_run_until(w->sim, admin_sim_done, w->janitor, OPERATOR_SECONDS * ENV_S)) {
+    if (!sim_run_until(w->sim, admin_sim_done, w->janitor, SECONDS(OPERATOR_SECONDS))) {
         sim_fail(w->sim, "the last purge does not get through");
     }
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     if (sim_oldest_file(w->node_host, h) + 1 != h->n_files) {
         sim_fail(w->sim, "the last purge leaves %zu files",
                  h->n_files - sim_oldest_file(w->node_host, h));
@@ -464,7 +466,7 @@ static void purge_at_the_end(struct world *w)
 static void check_end(struct world *w)
 {
     struct history *h = source_sim_history(w->source);
-    if (!sim_run_until(w->sim, replica_has_all, w, SETTLE_SECONDS * ENV_S)) {
+    if (!sim_run_until(w->sim, replica_has_all, w, SECONDS(SETTLE_SECONDS))) {
         sim_fail(
             w->sim,
             "%d s after the last misfortune: %zu transactions, %zu acknowledged, %zu received by the replica",
@@ -479,9 +481,9 @@ static void check_end(struct world *w)
     }
     sim_crash(w->db, SIM_POWER);
     sim_crash(w->node_host, SIM_POWER);
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     node_sim_start(w->node);
-    sim_run(w->sim, 5 * ENV_S);
+    sim_run(w->sim, SECONDS(5));
     if (!node_files_are_whole(w)) {
         sim_fail(w->sim,
                  "after a loss of power, and without its source, the node's files differ: %s",
@@ -491,11 +493,11 @@ static void check_end(struct world *w)
         sim_fail(w->sim, "something is left of what was purged: %s", w->em.text);
     }
     sim_crash(w->app, SIM_KILL); /* a new replica gets everything from the node alone */
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     replica_sim_forget(w->replica, h->n_txns);
     replica_sim_start(w->replica);
     for (int i = 0; i < SETTLE_SECONDS && replica_sim_received(w->replica) < h->n_txns; i++) {
-        sim_run(w->sim, ENV_S);
+        sim_run(w->sim, SECONDS(1));
     }
     if (replica_sim_received(w->replica) < h->n_txns) {
         sim_fail(w->sim, "without its source the node served %zu of %zu transactions",
@@ -520,7 +522,8 @@ static void run_seed(uint64_t seed, const struct options *options)
     source_sim_load(w.source, transactions);
     for (uint64_t n = rng_between(rng, w.profile->misfortunes[0], w.profile->misfortunes[1]); n > 0;
          n--) {
-        sim_run(w.sim, rng_between(rng, 1, rng_chance(rng, 30) ? 2 * ENV_S : 100 * ENV_MS));
+        sim_run(w.sim, rng_duration(rng, NANOSECONDS(1),
+                                    rng_chance(rng, 30) ? SECONDS(2) : MILLISECONDS(100)));
         purge_sometimes(&w);
         inject_fault(&w);
     }
@@ -540,7 +543,7 @@ static void run_seed(uint64_t seed, const struct options *options)
         seed, flavour_name(h->flavour), h->n_txns, h->n_files, source_sim_acks(w.source),
         source_sim_dumps(w.source), sim_oldest_file(w.node_host, h), replica_sim_set_ups(w.replica),
         w.node_crashes, w.source_crashes, w.cuts, w.faults, w.rots, w.refusals, w.found,
-        sim_loop_file_calls(w.node_host), (uint64_t)(sim_now(w.sim) / ENV_S), sim_events(w.sim),
+        sim_loop_file_calls(w.node_host), duration_s(sim_now(w.sim)), sim_events(w.sim),
         sim_hash(w.sim));
     fflush(stdout);
     free_world(&w);
@@ -565,12 +568,12 @@ static bool done_or_node_ended(void *arg)
 static void await_with_restarts(struct world *w, bool (*done)(void *), void *arg, const char *what)
 {
     struct awaited a = {.w = w, .done = done, .arg = arg};
-    uint64_t end = sim_now(w->sim) + SETTLE_SECONDS * ENV_S;
+    struct duration end = time_add(sim_now(w->sim), SECONDS(SETTLE_SECONDS));
     while (!done(arg)) {
-        if (sim_now(w->sim) >= end) {
+        if (time_ge(sim_now(w->sim), end)) {
             sim_fail(w->sim, "%s: not within %d s", what, SETTLE_SECONDS);
         }
-        sim_run_until(w->sim, done_or_node_ended, &a, ENV_S);
+        sim_run_until(w->sim, done_or_node_ended, &a, SECONDS(1));
         if (sim_struck(w->node_host)->times > 0) {
             /* the node may have survived the fault; then the disk is repaired after a second */
             fault_check_told(w->node_host);
@@ -590,10 +593,10 @@ static void restart_node(struct world *w, bool in_order)
 {
     if (in_order) {
         sim_stop(w->node_host);
-        sim_run(w->sim, 2 * ENV_S);
+        sim_run(w->sim, SECONDS(2));
     }
     sim_crash(w->node_host, SIM_POWER); /* if it still runs */
-    sim_run(w->sim, 100 * ENV_MS);
+    sim_run(w->sim, MILLISECONDS(100));
     start_host_if_down(w, w->node_host);
 }
 

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define US 1000ull
 #define IP_PREFIX "10.99.0."
 #define IP_NETWORK (10u << 24 | 99u << 16)
 
@@ -171,10 +170,10 @@ static void net_join_ends(struct env_stream *s, struct env_listener *listener)
         snprintf(b->who.text, sizeof b->who.text, "%s:%u", b->who.host,
                  (unsigned)++from->next_port);
     }
-    b->setup = events_add(&sim->events, sim_time(sim) + 2 * US, EV_ACCEPT,
+    b->setup = events_add(&sim->events, time_add(sim_time(sim), MICROSECONDS(2)), EV_ACCEPT,
                           (struct sim_env *)listener->head.env, run_accept, b);
-    s->setup = events_add(&sim->events, sim_time(sim) + net_stream_latency(s), EV_CONNECT, s->env,
-                          run_connected, s);
+    s->setup = events_add(&sim->events, time_add(sim_time(sim), net_stream_latency(s)), EV_CONNECT,
+                          s->env, run_connected, s);
 }
 
 static void net_try_connect(void *arg)
@@ -182,7 +181,7 @@ static void net_try_connect(void *arg)
     struct env_stream *s = arg;
     struct sim *sim = s->process->sim;
     struct sim_host *from = s->process->host, *to = net_find_host(from, &s->to);
-    uint64_t now = sim_time(sim);
+    struct duration now = sim_time(sim);
     s->setup = nullptr;
     if (s->process->ghost) {
         net_stream_end(s, E_RESET, "connection reset by peer", true, now);
@@ -198,14 +197,16 @@ static void net_try_connect(void *arg)
             net_stream_end(s, E_TIMEOUT, "connect timed out", true, now);
             return;
         }
-        s->setup = events_add(&sim->events, now + (ENV_S << (s->tries - 1)), EV_CONNECT, nullptr,
-                              net_try_connect, s);
+        s->setup = events_add(&sim->events,
+                              time_add(now, duration_mul(SECONDS(1), 1ull << (s->tries - 1))),
+                              EV_CONNECT, nullptr, net_try_connect, s);
         return;
     }
     struct env_listener *listener = net_find_listener(to->process, &s->to,
                                                       to->machine == from->machine);
     if (!listener || to->process->exited) {
-        net_stream_end(s, E_REFUSED, "connection refused", true, now + net_stream_latency(s));
+        net_stream_end(s, E_REFUSED, "connection refused", true,
+                       time_add(now, net_stream_latency(s)));
         return;
     }
     net_join_ends(s, listener);
@@ -239,8 +240,10 @@ int sim_connect(struct env *env, const struct env_addr *addr,
     net_attach(s, env, handler, owner);
     s->to = *addr;
     env_addr_format(addr, s->who.text, sizeof s->who.text);
-    uint64_t lookup = addr->is_path || net_is_ip(addr->host) ? 0 : p->sim->lookup_delay;
-    s->setup = events_add(&p->sim->events, sim_time(p->sim) + lookup + net_stream_latency(s),
+    struct duration lookup = addr->is_path || net_is_ip(addr->host) ? DURATION_ZERO
+                                                                    : p->sim->lookup_delay;
+    s->setup = events_add(&p->sim->events,
+                          time_add(time_add(sim_time(p->sim), lookup), net_stream_latency(s)),
                           EV_CONNECT, nullptr, net_try_connect, s);
     *stream = s;
     return 0;
@@ -264,7 +267,7 @@ void sim_socket_close(struct env_socket *socket)
     s->released = true;
     if (s->peer) {
         net_stream_end(s->peer, E_CLOSED, "closed by peer", false,
-                       sim_time(s->process->sim) + net_stream_latency(s));
+                       time_add(sim_time(s->process->sim), net_stream_latency(s)));
     }
     net_stream_bury(s);
 }
@@ -295,9 +298,10 @@ static void net_fall_silent(struct env_stream *s)
         net_stream_bury(peer);
         return;
     }
-    peer->linger = events_add(&sim->events,
-                              sim_time(sim) + rng_between(&sim->net_rng, 200 * ENV_MS, 15 * ENV_S),
-                              EV_PROBE, nullptr, run_probe, peer);
+    peer->linger = events_add(
+        &sim->events,
+        time_add(sim_time(sim), rng_duration(&sim->net_rng, MILLISECONDS(200), SECONDS(15))),
+        EV_PROBE, nullptr, run_probe, peer);
 }
 
 static void net_cut_stream(struct env_stream *s, enum sim_crash kind)
@@ -312,7 +316,7 @@ static void net_cut_stream(struct env_stream *s, enum sim_crash kind)
         net_stream_end(s, E_RESET, "connection reset by peer", true, sim_time(s->process->sim));
     } else if (rng_chance(rng, 40)) {
         net_stream_end(s->peer, E_CLOSED, "closed by peer", false,
-                       sim_time(s->process->sim) + net_stream_latency(s));
+                       time_add(sim_time(s->process->sim), net_stream_latency(s)));
         net_stream_end(s, E_RESET, "connection reset by peer", true, sim_time(s->process->sim));
     } else {
         net_stream_reset(s, E_RESET, "connection reset by peer");
@@ -346,7 +350,7 @@ void net_process_free(struct sim_process *process)
         if (s->peer) {
             net_stream_end(s->peer, s->out.len ? E_RESET : E_CLOSED,
                            s->out.len ? "connection reset by peer" : "closed by peer",
-                           s->out.len > 0, sim_time(process->sim) + net_stream_latency(s));
+                           s->out.len > 0, time_add(sim_time(process->sim), net_stream_latency(s)));
         }
         net_stream_free(s);
     }
@@ -357,12 +361,12 @@ void net_process_free(struct sim_process *process)
     }
 }
 
-uint64_t sim_told_last(struct sim *sim, const struct sim_host *host)
+struct duration sim_told_last(struct sim *sim, const struct sim_host *host)
 {
-    uint64_t last = 0;
+    struct duration last = {};
     for (struct sim_process *p = sim->processes; p; p = p->next) {
         for (struct env_stream *s = p->host == host ? p->streams : nullptr; s; s = s->next) {
-            last = s->ended && !s->told && s->in_ready > last ? s->in_ready : last;
+            last = s->ended && !s->told && time_gt(s->in_ready, last) ? s->in_ready : last;
         }
     }
     return last;
@@ -415,15 +419,15 @@ void sim_reset(struct sim *sim, struct sim_host *a, struct sim_host *b)
     }
 }
 
-void sim_latency(struct sim *sim, uint64_t least, uint64_t most)
+void sim_latency(struct sim *sim, struct duration least, struct duration most)
 {
     sim->latency_least = least;
     sim->latency_most = most;
 }
 
-void sim_host_distance(struct sim_host *host, uint64_t ns)
+void sim_host_distance(struct sim_host *host, struct duration duration)
 {
-    host->distance = ns;
+    host->distance = duration;
 }
 
 void sim_imitate_tcp(struct sim *sim)
@@ -436,9 +440,9 @@ void sim_throttle(struct sim_host *host, size_t bytes_per_s)
     host->bytes_per_s = bytes_per_s;
 }
 
-void sim_delay_lookups(struct sim *sim, uint64_t ns)
+void sim_delay_lookups(struct sim *sim, struct duration duration)
 {
-    sim->lookup_delay = ns;
+    sim->lookup_delay = duration;
 }
 
 void sim_hide_name(struct sim_host *host, bool hidden)

@@ -58,9 +58,9 @@ static const struct sim_program node_program = {node_process_start, node_process
 static void node_make_data_dir(struct sim_host *host)
 {
     struct disk *disk = sim_host_disk(host);
-    int rv = disk_mkdir(disk, DATA_DIR, 0);
+    int rv = disk_mkdir(disk, DATA_DIR, DURATION_ZERO);
     CHECK(rv == 0);
-    rv = disk_sync_dir(disk, "/", 0);
+    rv = disk_sync_dir(disk, "/", DURATION_ZERO);
     CHECK(rv == 0);
 }
 

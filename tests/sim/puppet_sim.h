@@ -24,10 +24,10 @@ enum puppet_manner {
 struct puppet_conn {
     struct puppet *puppet;
     struct env_stream *stream;
-    bool ours;   /* made by the puppet */
-    uint64_t at; /* when it began */
+    bool ours;          /* made by the puppet */
+    struct duration at; /* when it began */
     bool closed;
-    uint64_t closed_at;
+    struct instant closed_at;
     struct buf in, first;                  /* first: sent as soon as the connection exists */
     uint64_t bytes, frames[MESSAGE_KINDS]; /* received */
     struct message_hello hello;

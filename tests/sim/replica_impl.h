@@ -51,8 +51,8 @@ struct replica_sim {
     size_t from;           /* it asks for no file before this one */
     bool forgot;           /* it has forgotten transactions since it was set up */
     unsigned set_ups, refusals;
-    uint64_t served; /* when it last got an event */
-    size_t target;   /* index in options.targets */
+    struct duration served; /* when it last got an event */
+    size_t target;          /* index in options.targets */
     uint64_t connects, dumps;
 };
 

@@ -249,7 +249,8 @@ void replica_again(struct replica_run *run, const char *fmt, ...)
         run->replica->target = (size_t)rng_below(&run->replica->rng,
                                                  run->replica->options.n_targets);
     }
-    env_timer_start(&run->timer, rng_between(&run->replica->rng, 20 * ENV_MS, 500 * ENV_MS));
+    env_timer_start(&run->timer,
+                    rng_duration(&run->replica->rng, MILLISECONDS(20), MILLISECONDS(500)));
 }
 
 void replica_send(struct replica_run *run)
@@ -306,10 +307,11 @@ static void replica_on_readable(void *owner, const uint8_t *data, size_t n)
         return;
     }
     replica_send(run);
-    env_timer_start(&run->timer, 5 * ENV_S);
+    env_timer_start(&run->timer, SECONDS(5));
     if (rng_chance(&run->replica->rng, run->replica->options.slow)) {
         env_stream_pause(run->stream, true);
-        env_timer_start(&run->pause, rng_between(&run->replica->rng, ENV_MS, 100 * ENV_MS));
+        env_timer_start(&run->pause,
+                        rng_duration(&run->replica->rng, MILLISECONDS(1), MILLISECONDS(100)));
     }
 }
 
@@ -351,7 +353,7 @@ static void replica_connect(struct replica_run *run)
     run->wire = wire_new(LARGEST_PACKET);
     run->auth = client_auth_new(&opts);
     run->state = REPLICA_LOGIN;
-    env_timer_start(&run->timer, 10 * ENV_S);
+    env_timer_start(&run->timer, SECONDS(10));
     rv = env_connect(run->env, &addr, &replica_handler, run, &run->stream);
     CHECK(rv == 0);
 }
@@ -463,7 +465,8 @@ bool replica_set_up(struct replica_sim *r)
     size_t at = r->received > 0 ? r->truth->txns[r->received - 1].file : 0;
     at = at > r->from ? at : r->from;
     bool lacks = r->received < first || (r->options.by_position && at < oldest);
-    bool away = sim_now(r->sim) - r->served > r->options.grace * ENV_S * 3 / 4;
+    bool away = time_gt(time_sub(sim_now(r->sim), r->served),
+                        duration_div(SECONDS(r->options.grace * 3), 4));
     if (!lacks || !(r->forgot || r->options.forced || away)) {
         return false;
     }

@@ -40,7 +40,7 @@ void replica_stream_begin(struct replica_run *run)
     event_format_init(&run->format, run->replica->options.flavour, CHECKSUM_CRC32);
     txn_init(&run->txn);
     wire_seq_separate(run->wire, true);
-    env_timer_start(&run->timer, 5 * ENV_S);
+    env_timer_start(&run->timer, SECONDS(5));
 }
 
 /* The server has left out everything before `pos`. */

@@ -48,6 +48,16 @@ uint64_t rng_between(struct rng *rng, uint64_t a, uint64_t b)
     return a + rng_below(rng, b - a + 1);
 }
 
+struct duration rng_duration(struct rng *rng, struct duration a, struct duration b)
+{
+    return NANOSECONDS(rng_between(rng, duration_ns(a), duration_ns(b)));
+}
+
+struct duration rng_duration_below(struct rng *rng, struct duration limit)
+{
+    return NANOSECONDS(rng_below(rng, duration_ns(limit)));
+}
+
 bool rng_chance(struct rng *rng, unsigned percent)
 {
     return rng_below(rng, 100) < percent;

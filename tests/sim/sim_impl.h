@@ -40,7 +40,8 @@ struct event {
     /* Events run in the order of `time`, then `due`, then `seq`. If an event has to wait for its
      * env, `time` becomes later, and `due` remains. seq: the events are numbered in the order in
      * which they were made. */
-    uint64_t time, due, seq;
+    struct duration time, due;
+    uint64_t seq;
     enum event_kind kind;
     struct sim_env *env; /* the env that runs it; NULL: it belongs to no env */
     void (*fn)(void *arg);
@@ -58,7 +59,7 @@ struct events {
     struct event *parked;
 };
 
-struct event *events_add(struct events *events, uint64_t time, enum event_kind kind,
+struct event *events_add(struct events *events, struct duration time, enum event_kind kind,
                          struct sim_env *env, void (*fn)(void *), void *arg);
 /* puts back an event that was taken from the heap, because its env is busy */
 void events_wait(struct events *events, struct event *event);
@@ -94,7 +95,7 @@ struct sim_host {
     bool off;
     uint32_t uid;
     int64_t wall_us;
-    uint64_t distance; /* see sim_host_distance */
+    struct duration distance; /* see sim_host_distance */
     struct rng rng;
     struct fault faults[SIM_CALLS];
     struct sim_fault fault;
@@ -104,7 +105,7 @@ struct sim_host {
     uint64_t crash_in;
     enum sim_crash crash_kind;
     unsigned slow;
-    uint64_t disk_delay, disk_hangs_until; /* see sim_delay_disk and sim_hang_disk */
+    struct duration disk_delay, disk_hangs_until; /* see sim_delay_disk and sim_hang_disk */
     bool is_disk_steady;
     uint64_t received;
     uint64_t file_calls, loop_file_calls;
@@ -117,15 +118,15 @@ struct sim_host {
 struct sim_env {
     struct env env; /* must be first: a struct env * is cast to this */
     struct sim_process *process;
-    unsigned id;        /* index in process->envs; 0 is the main env */
-    uint64_t clock;     /* the time that it has reached; ahead of the world's while it is busy */
-    struct event *held; /* the event in the heap that waits until this env is free */
+    unsigned id;           /* index in process->envs; 0 is the main env */
+    struct duration clock; /* the time that it has reached; ahead of the world's while it is busy */
+    struct event *held;    /* the event in the heap that waits until this env is free */
     struct event *waiting, *waiting_last; /* the events that wait after `held`, outside the heap */
     bool joined;
     unsigned timers, streams;
     /* When the last message from each env of the process arrives here, at index id + 1. Index 0:
      * messages that the test has posted. */
-    uint64_t *last_from;
+    struct duration *last_from;
     size_t last_from_n;
     char *name;
 };
@@ -141,7 +142,7 @@ struct sim_process {
     void *arg, *app;
     struct rng rng;   /* the random numbers that the program gets */
     struct rng sched; /* decides how long the program's calls take, and when its messages arrive */
-    uint64_t now_offset; /* added to its monotonic clock */
+    struct duration now_offset; /* added to its monotonic clock */
     struct sim_env **envs;
     size_t n_envs;
     struct env_file *files; /* the open files */
@@ -154,7 +155,9 @@ struct sim_process {
 };
 
 struct sim {
-    uint64_t seed, now, hash, n_events;
+    uint64_t seed;
+    struct duration now;
+    uint64_t hash, n_events;
     struct events events;
     struct rng rng, net_rng;
     struct sim_host **hosts;
@@ -163,9 +166,9 @@ struct sim {
     struct sim_env *current;
     jmp_buf *unwind;
     void **base; /* where the stack of the running callback begins */
-    uint64_t latency_least, latency_most;
-    uint64_t lookup_delay; /* see sim_delay_lookups */
-    bool imitates_tcp;     /* see sim_imitate_tcp */
+    struct duration latency_least, latency_most;
+    struct duration lookup_delay; /* see sim_delay_lookups */
+    bool imitates_tcp;            /* see sim_imitate_tcp */
     char *log;
     size_t log_next, log_count;
     sim_write_seen *write_seen;
@@ -182,7 +185,7 @@ struct sim {
 extern const struct env_ops sim_env_ops;
 
 /* The present time: the clock of the running env, or the world's if no env runs. */
-uint64_t sim_time(const struct sim *sim);
+struct duration sim_time(const struct sim *sim);
 void sim_hash_add(struct sim *sim, uint64_t v);
 void sim_log_line(struct sim *sim, const struct sim_env *env, enum env_level level,
                   const char *line);
@@ -191,7 +194,7 @@ struct sim_env *sim_env_new(struct sim_process *process, const char *name);
 void sim_env_free(struct sim_env *env);
 void sim_env_run(struct sim *sim, struct event *event); /* runs an event of an env, and frees it */
 /* The process becomes a ghost. Its host gets the disk that a crash at `when` leaves. */
-void process_die(struct sim_process *process, enum sim_crash kind, uint64_t when);
+void process_die(struct sim_process *process, enum sim_crash kind, struct duration when);
 void process_free(struct sim_process *process);
 
 /* files.c */
@@ -246,7 +249,7 @@ int sim_list_dir(struct env *env, const char *path, void (*entry)(void *arg, con
 /* Bytes that are on their way to a stream, or that wait until it reads them. */
 struct segment {
     struct segment *next;
-    uint64_t ready;
+    struct duration ready;
     size_t n, at;
     uint8_t data[] __attribute__((counted_by(n)));
 };
@@ -269,8 +272,8 @@ struct env_stream {
     struct buf out;  /* written, and not sent yet */
     struct segment *in, **in_tail;
     size_t in_bytes;
-    uint8_t *chunk;    /* the bytes that readable() is looking at */
-    uint64_t in_ready; /* when the last byte (or the end) arrives */
+    uint8_t *chunk;           /* the bytes that readable() is looking at */
+    struct duration in_ready; /* when the last byte (or the end) arrives */
     bool connected, paused;
     /* The connection has ended, and nothing comes after the bytes in `in`. end_hard: if this end
      * still has bytes to send, it hears of the end before it has read `in`. */
@@ -298,11 +301,12 @@ void net_stream_cancel(struct env_stream *s, struct event **event);
 bool net_stream_blocked(const struct env_stream *s); /* nothing gets through to its peer */
 struct sim_host *net_find_host(struct sim_host *from,
                                const struct env_addr *addr); /* NULL: unknown */
-uint64_t net_stream_latency(struct env_stream *s);
+struct duration net_stream_latency(struct env_stream *s);
 void net_stream_kick_move(struct env_stream *s);
 void net_stream_kick_read(struct env_stream *s);
 /* the stream ends at `when`; code and text are for its owner */
-void net_stream_end(struct env_stream *s, int code, const char *why, bool hard, uint64_t when);
+void net_stream_end(struct env_stream *s, int code, const char *why, bool hard,
+                    struct duration when);
 /* ends both sides, the other one after one latency */
 void net_stream_reset(struct env_stream *s, int code, const char *why);
 void net_stream_bury(struct env_stream *s);

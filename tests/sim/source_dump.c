@@ -210,8 +210,8 @@ void sim_dump_pump(struct session *s)
             sim_dump_put_rotate(s, s->pos);
         } else {
             sim_dump_end_skipped(s);
-            if (s->heartbeat_ns) {
-                env_timer_start(&s->heartbeat, s->heartbeat_ns);
+            if (time_is_set(s->heartbeat_period)) {
+                env_timer_start(&s->heartbeat, s->heartbeat_period);
             }
             break;
         }

@@ -23,7 +23,7 @@ struct session {
     bool over;          /* close it after the present packet */
     bool awaits_answer; /* see struct source_model */
     /* the user variables that the client has SET */
-    uint64_t heartbeat_ns;
+    struct duration heartbeat_period;
     bool checksum_set, semi_sync, has_connect_state;
     unsigned capability;
     char uuid[64];

@@ -165,7 +165,7 @@ static void query_run_set(struct session *s, const char *sql)
     char value[1024];
     if (query_find_assigned(sql, "@master_heartbeat_period", value, sizeof value) ||
         query_find_assigned(sql, "@source_heartbeat_period", value, sizeof value)) {
-        s->heartbeat_ns = strtoull(value, nullptr, 10);
+        s->heartbeat_period = NANOSECONDS(strtoull(value, nullptr, 10));
     }
     if (query_find_assigned(sql, "@master_binlog_checksum", value, sizeof value) ||
         (mysql && query_find_assigned(sql, "@source_binlog_checksum", value, sizeof value))) {
@@ -203,7 +203,7 @@ static bool query_answer_both(struct session *s, const char *sql)
     char id[16];
     snprintf(id, sizeof id, "%u", (unsigned)source->options.server_id);
     if (strcmp(sql, "select unix_timestamp()") == 0) {
-        return answer_number(s, "UNIX_TIMESTAMP()", env_wall(s->run->env) / 1000000);
+        return answer_number(s, "UNIX_TIMESTAMP()", wall_time_s(env_wall(s->run->env)));
     }
     if (strcmp(sql, "select @@global.server_id") == 0) {
         return answer_number(s, "@@GLOBAL.SERVER_ID", source->options.server_id);

@@ -13,8 +13,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define US 1000ull
-
 bool run_lives(const struct source_run *run)
 {
     return !sim_process_is_ghost(run->process);
@@ -26,7 +24,9 @@ static void client_think(struct client *c)
 {
     struct source_sim *source = c->run->source;
     if (source->history->n_txns < source->load) {
-        env_timer_start(&c->timer, rng_between(&source->rng, 1, source->options.think_ns + 1));
+        env_timer_start(&c->timer,
+                        rng_duration(&source->rng, NANOSECONDS(1),
+                                     time_add(source->options.think_time, NANOSECONDS(1))));
     }
 }
 
@@ -61,7 +61,7 @@ void source_acked(struct source_sim *source, size_t txns, const char *how)
 static size_t source_write_txn(struct source_sim *source, bool group_end)
 {
     struct rng *rng = &source->rng;
-    uint64_t wall = env_wall(source->run->env);
+    struct wall_time wall = env_wall(source->run->env);
     enum history_kind kind = rng_chance(rng, 5)   ? HISTORY_DDL
                              : rng_chance(rng, 5) ? HISTORY_COMMIT
                                                   : HISTORY_ROWS;
@@ -136,7 +136,8 @@ static void client_commit(struct env_timer *timer)
     c->queued = true;
     if (!run->commit_soon) {
         run->commit_soon = true;
-        env_timer_start(&run->commit, rng_between(&run->source->rng, 50 * US, 500 * US));
+        env_timer_start(&run->commit,
+                        rng_duration(&run->source->rng, MICROSECONDS(50), MICROSECONDS(500)));
     }
 }
 
@@ -179,7 +180,7 @@ static bool source_give_order(struct source_sim *source,
         end = &(*end)->next;
     }
     *end = order;
-    env_timer_start(&run->ordered, 0);
+    env_timer_start(&run->ordered, DURATION_ZERO);
     return true;
 }
 
@@ -292,7 +293,7 @@ struct source_sim_options source_sim_defaults(enum flavour flavour)
     return (struct source_sim_options){.flavour = flavour,
                                        .server_id = 77,
                                        .clients = 4,
-                                       .think_ns = 3 * ENV_MS,
+                                       .think_time = MILLISECONDS(3),
                                        .rotate = 2,
                                        .large = 10,
                                        .heads_tell = true};

@@ -26,11 +26,11 @@ constexpr int SOURCE_SIM_PORT = 3306;
 struct source_sim_options {
     enum flavour flavour;
     uint32_t server_id;
-    unsigned clients;  /* clients that commit at the same time */
-    uint64_t think_ns; /* longest pause of a client before its next commit */
-    unsigned rotate;   /* percentage of the commit groups after which the binlog rotates */
-    unsigned large;    /* per mille of the transactions that are large (up to 3 MB) */
-    size_t huge;       /* one transaction in 500 has this many bytes of rows; 0: none */
+    unsigned clients;           /* clients that commit at the same time */
+    struct duration think_time; /* longest pause of a client before its next commit */
+    unsigned rotate;            /* percentage of the commit groups after which the binlog rotates */
+    unsigned large;             /* per mille of the transactions that are large (up to 3 MB) */
+    size_t huge;                /* one transaction in 500 has this many bytes of rows; 0: none */
     /* encrypt_binlog or binlog_encryption is on; the history has what the source sends */
     bool encrypted;
     bool no_semi_sync;     /* commits return at once */

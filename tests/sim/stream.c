@@ -17,18 +17,17 @@
 
 #include <string.h>
 
-#define US 1000ull
-
 /* bytes that may be on their way to a stream, or wait there to be read */
 constexpr int WINDOW = 256 << 10;
 constexpr int SMALL_PACKET = 1400;   /* bytes; see sim_narrow */
 constexpr int CHUNK_MOST = 64 << 10; /* most bytes that a reader gets in one call */
 
 /* see sim_imitate_tcp */
-constexpr int RETRANSMIT_MS = 200;
+constexpr struct duration RETRANSMIT_TIME = MILLISECONDS(200);
 constexpr int DOUBLINGS_MAX = 9;
 constexpr int SEND_BUFFER = 16 << 10;
-constexpr int SLICE_MS = 100; /* between two segments of a throttled stream */
+/* between two segments of a throttled stream */
+constexpr struct duration SLICE_TIME = MILLISECONDS(100);
 
 /* ---- life ---- */
 
@@ -126,20 +125,26 @@ bool net_stream_blocked(const struct env_stream *s)
 }
 
 /* See sim_host_distance. A stream that is still connecting only knows the name of its peer. */
-static uint64_t stream_distance(const struct env_stream *s)
+static struct duration stream_distance(const struct env_stream *s)
 {
     struct sim_host *from = s->process->host;
     struct sim_host *to = s->peer ? s->peer->process->host : net_find_host(from, &s->to);
-    return to && to->machine != from->machine ? from->distance + to->distance : 0;
+    return to && to->machine != from->machine ? time_add(from->distance, to->distance)
+                                              : DURATION_ZERO;
 }
 
-uint64_t net_stream_latency(struct env_stream *s)
+struct duration net_stream_latency(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
     bool near = !s->peer || s->peer->process->host->machine == s->process->host->machine;
-    uint64_t least = near ? 5 * US : sim->latency_least, most = near ? 30 * US : sim->latency_most;
-    uint64_t ns = rng_between(&sim->net_rng, least, most) + stream_distance(s);
-    return rng_chance(&sim->net_rng, 1) ? ns + rng_between(&sim->net_rng, 0, 20 * most) : ns;
+    struct duration least = near ? MICROSECONDS(5) : sim->latency_least,
+                    most = near ? MICROSECONDS(30) : sim->latency_most;
+    struct duration duration = time_add(rng_duration(&sim->net_rng, least, most),
+                                        stream_distance(s));
+    return rng_chance(&sim->net_rng, 1)
+               ? time_add(duration,
+                          rng_duration(&sim->net_rng, DURATION_ZERO, duration_mul(most, 20)))
+               : duration;
 }
 
 /* ---- sending ---- */
@@ -157,8 +162,8 @@ static void stream_send_segment(struct env_stream *s, size_t n)
 {
     struct env_stream *to = s->peer;
     struct segment *segment = mem_new(sizeof *segment + n);
-    uint64_t ready = sim_time(s->process->sim) + net_stream_latency(s);
-    if (ready < to->in_ready) {
+    struct duration ready = time_add(sim_time(s->process->sim), net_stream_latency(s));
+    if (time_lt(ready, to->in_ready)) {
         ready = to->in_ready;
     }
     segment->n = n;
@@ -182,10 +187,10 @@ static void run_move(void *arg)
     }
     if (net_stream_blocked(s)) {
         if (sim->imitates_tcp) {
-            uint64_t pause = RETRANSMIT_MS * ENV_MS << s->losses;
+            struct duration pause = duration_mul(RETRANSMIT_TIME, 1ull << s->losses);
             s->losses += s->losses < DOUBLINGS_MAX;
-            s->move = events_add(&sim->events, sim_time(sim) + pause, EV_MOVE, nullptr, run_move,
-                                 s);
+            s->move = events_add(&sim->events, time_add(sim_time(sim), pause), EV_MOVE, nullptr,
+                                 run_move, s);
         }
         return;
     }
@@ -203,10 +208,10 @@ static void run_move(void *arg)
     if (n > 1 && rng_chance(&sim->net_rng, 10)) {
         n = (size_t)rng_between(&sim->net_rng, 1, n);
     }
-    size_t slice = s->process->host->bytes_per_s * SLICE_MS / 1000;
+    size_t slice = s->process->host->bytes_per_s * duration_ms(SLICE_TIME) / 1000;
     if (slice && n > slice) {
         stream_send_segment(s, slice);
-        s->move = events_add(&sim->events, sim_time(sim) + SLICE_MS * ENV_MS, EV_MOVE, nullptr,
+        s->move = events_add(&sim->events, time_add(sim_time(sim), SLICE_TIME), EV_MOVE, nullptr,
                              run_move, s);
         return;
     }
@@ -219,11 +224,11 @@ static void run_move(void *arg)
         }
     } else if (s->released) {
         net_stream_end(to, E_CLOSED, "closed by peer", false,
-                       sim_time(sim) + net_stream_latency(s));
+                       time_add(sim_time(sim), net_stream_latency(s)));
         net_stream_bury(s);
     } else if (n > 0 && s->env && !s->drained && !s->process->abandoned) {
-        s->drained = events_add(&sim->events, sim_time(sim) + 1 * US, EV_DRAINED, s->env,
-                                run_drained, s);
+        s->drained = events_add(&sim->events, time_add(sim_time(sim), MICROSECONDS(1)), EV_DRAINED,
+                                s->env, run_drained, s);
     }
 }
 
@@ -231,7 +236,8 @@ void net_stream_kick_move(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
     if (!s->move && !s->dead && s->connected && s->peer && (s->out.len > 0 || s->released)) {
-        uint64_t at = sim_time(sim) + rng_between(&sim->net_rng, 1 * US, 15 * US);
+        struct duration at =
+            time_add(sim_time(sim), rng_duration(&sim->net_rng, MICROSECONDS(1), MICROSECONDS(15)));
         s->move = events_add(&sim->events, at, EV_MOVE, nullptr, run_move, s);
     }
 }
@@ -302,9 +308,9 @@ static void stream_take_input(struct env_stream *s, uint8_t *to, size_t n)
 static void stream_deliver(struct env_stream *s)
 {
     struct sim *sim = s->process->sim;
-    uint64_t now = sim_time(sim);
+    struct duration now = sim_time(sim);
     size_t ready = 0;
-    for (const struct segment *segment = s->in; segment && segment->ready <= now;
+    for (const struct segment *segment = s->in; segment && time_le(segment->ready, now);
          segment = segment->next) {
         ready += segment->n - segment->at;
     }
@@ -352,8 +358,9 @@ void net_stream_kick_read(struct env_stream *s)
         s->process->abandoned || (s->paused && !writer_sees) || (!s->in && !s->ended)) {
         return;
     }
-    uint64_t at = s->in && !writer_sees ? s->in->ready : s->in_ready, soon = sim_time(sim) + 1 * US;
-    s->read = events_add(&sim->events, at > soon ? at : soon, EV_READ, s->env, run_read, s);
+    struct duration at = s->in && !writer_sees ? s->in->ready : s->in_ready,
+                    soon = time_add(sim_time(sim), MICROSECONDS(1));
+    s->read = events_add(&sim->events, time_max(at, soon), EV_READ, s->env, run_read, s);
 }
 
 void sim_stream_pause(struct env_stream *s, bool paused)
@@ -372,7 +379,8 @@ void sim_stream_hand(struct env_stream *s, const struct env_stream_handler *hand
 
 /* ---- the end ---- */
 
-void net_stream_end(struct env_stream *s, int code, const char *why, bool hard, uint64_t when)
+void net_stream_end(struct env_stream *s, int code, const char *why, bool hard,
+                    struct duration when)
 {
     if (s->ended || s->dead) {
         return;
@@ -381,7 +389,7 @@ void net_stream_end(struct env_stream *s, int code, const char *why, bool hard, 
     s->end_hard = hard;
     s->end_code = code;
     s->end_why = why;
-    if (s->in_ready < when) {
+    if (time_lt(s->in_ready, when)) {
         s->in_ready = when;
     }
     if (s->peer) {
@@ -398,13 +406,13 @@ void net_stream_end(struct env_stream *s, int code, const char *why, bool hard, 
 void net_stream_reset(struct env_stream *s, int code, const char *why)
 {
     struct env_stream *peer = s->peer;
-    uint64_t now = sim_time(s->process->sim), latency = net_stream_latency(s);
-    net_stream_end(s, code, why, true, now + 1 * US);
+    struct duration now = sim_time(s->process->sim), latency = net_stream_latency(s);
+    net_stream_end(s, code, why, true, time_add(now, MICROSECONDS(1)));
     if (peer) {
         if (rng_chance(&peer->process->sim->net_rng, 50) && !peer->released) {
             stream_drop_input(peer); /* bytes on their way are lost too */
         }
-        net_stream_end(peer, code, why, true, now + latency);
+        net_stream_end(peer, code, why, true, time_add(now, latency));
     }
 }
 
@@ -447,7 +455,7 @@ void sim_stream_close(struct env_stream *s)
         net_stream_bury(s);
         return;
     }
-    s->linger = events_add(&sim->events, sim_time(sim) + 1 * ENV_S, EV_LINGER, nullptr, run_linger,
-                           s);
+    s->linger = events_add(&sim->events, time_add(sim_time(sim), SECONDS(1)), EV_LINGER, nullptr,
+                           run_linger, s);
     net_stream_kick_move(s);
 }

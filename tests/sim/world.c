@@ -26,8 +26,8 @@ struct sim *sim_new(uint64_t seed)
     sim->seed = seed;
     sim->hash = seed;
     sim->level = ENV_INFO;
-    sim->latency_least = 50 * ENV_MS / 1000;
-    sim->latency_most = 300 * ENV_MS / 1000;
+    sim->latency_least = MICROSECONDS(50);
+    sim->latency_most = MICROSECONDS(300);
     sim->log = mem_array(LOG_LINES, LOG_LINE_BYTES);
     rng_init(&sim->rng, seed, 1);
     rng_init(&sim->net_rng, seed, 2);
@@ -39,14 +39,14 @@ uint64_t sim_seed(const struct sim *sim)
     return sim->seed;
 }
 
-uint64_t sim_now(const struct sim *sim)
+struct duration sim_now(const struct sim *sim)
 {
     return sim->now;
 }
 
-uint64_t sim_time(const struct sim *sim)
+struct duration sim_time(const struct sim *sim)
 {
-    return sim->current && sim->current->clock > sim->now ? sim->current->clock : sim->now;
+    return sim->current && time_gt(sim->current->clock, sim->now) ? sim->current->clock : sim->now;
 }
 
 uint64_t sim_hash(const struct sim *sim)
@@ -78,7 +78,7 @@ bool sim_step(struct sim *sim)
         return false;
     }
     struct event *event = events_take(&sim->events);
-    CHECK(event->time >= sim->now);
+    CHECK(time_ge(event->time, sim->now));
     sim->now = event->time;
     if (event->env) {
         sim_env_run(sim, event);
@@ -86,30 +86,30 @@ bool sim_step(struct sim *sim)
     }
     void (*fn)(void *) = event->fn;
     void *arg = event->arg;
-    sim_hash_add(sim, event->time ^ (uint64_t)event->kind << 40);
+    sim_hash_add(sim, duration_ns(event->time) ^ (uint64_t)event->kind << 40);
     sim->n_events++;
     mem_free(event);
     fn(arg);
     return true;
 }
 
-void sim_run(struct sim *sim, uint64_t ns)
+void sim_run(struct sim *sim, struct duration duration)
 {
-    uint64_t end = sim->now + ns;
+    struct duration end = time_add(sim->now, duration);
     const struct event *first;
-    while ((first = events_first(&sim->events)) != nullptr && first->time <= end) {
+    while ((first = events_first(&sim->events)) != nullptr && time_le(first->time, end)) {
         sim_step(sim);
     }
     sim->now = end;
 }
 
-bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, uint64_t ns)
+bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, struct duration duration)
 {
-    uint64_t end = sim->now + ns;
+    struct duration end = time_add(sim->now, duration);
     const struct event *first;
     while (!done(arg)) {
         first = events_first(&sim->events);
-        if (!first || first->time > end) {
+        if (!first || time_gt(first->time, end)) {
             return false;
         }
         sim_step(sim);
@@ -117,9 +117,9 @@ bool sim_run_until(struct sim *sim, bool (*done)(void *arg), void *arg, uint64_t
     return true;
 }
 
-void sim_after(struct sim *sim, uint64_t ns, void (*fn)(void *arg), void *arg)
+void sim_after(struct sim *sim, struct duration duration, void (*fn)(void *arg), void *arg)
 {
-    events_add(&sim->events, sim_time(sim) + ns, EV_SCRIPT, nullptr, fn, arg);
+    events_add(&sim->events, time_add(sim_time(sim), duration), EV_SCRIPT, nullptr, fn, arg);
 }
 
 static bool world_is_empty(void *arg)
@@ -135,15 +135,15 @@ static bool world_is_empty(void *arg)
 
 /* Returns how long the slowest thread is still busy, for example with a large write on a slow
  * disk. */
-static uint64_t world_busy_time(const struct sim *sim)
+static struct duration world_busy_time(const struct sim *sim)
 {
-    uint64_t end = sim->now;
+    struct duration end = sim->now;
     for (const struct sim_process *p = sim->processes; p; p = p->next) {
         for (size_t i = 0; i < p->n_envs && !p->abandoned; i++) {
-            end = p->envs[i]->clock > end ? p->envs[i]->clock : end;
+            end = time_max(p->envs[i]->clock, end);
         }
     }
-    return end - sim->now;
+    return time_sub(end, sim->now);
 }
 
 /* Nobody can free the memory of processes that ended by env_fatal. It stays reachable from here, so
@@ -161,7 +161,8 @@ void sim_free(struct sim *sim)
     for (size_t i = 0; i < sim->n_hosts; i++) {
         sim_crash(sim->hosts[i], SIM_KILL);
     }
-    if (!sim_run_until(sim, world_is_empty, sim, world_busy_time(sim) + GHOST_SECONDS * ENV_S)) {
+    if (!sim_run_until(sim, world_is_empty, sim,
+                       time_add(world_busy_time(sim), SECONDS(GHOST_SECONDS)))) {
         for (const struct sim_process *p = sim->processes; p; p = p->next) {
             if (!p->abandoned) {
                 sim_fail(sim, "%s#%u was told to free everything and does not end", p->host->name,
@@ -350,14 +351,14 @@ void sim_steady_disk(struct sim_host *host)
     host->is_disk_steady = true;
 }
 
-void sim_delay_disk(struct sim_host *host, uint64_t ns)
+void sim_delay_disk(struct sim_host *host, struct duration duration)
 {
-    host->disk_delay = ns;
+    host->disk_delay = duration;
 }
 
-void sim_hang_disk(struct sim_host *host, uint64_t ns)
+void sim_hang_disk(struct sim_host *host, struct duration duration)
 {
-    host->disk_hangs_until = sim_now(host->sim) + ns;
+    host->disk_hangs_until = time_add(sim_now(host->sim), duration);
 }
 
 uint64_t sim_host_received(const struct sim_host *host)
@@ -394,7 +395,7 @@ void sim_start(struct sim_host *host, const struct sim_program *program, void *a
     rng_init(&p->sched, sim->seed, 2u << 20 | (uint64_t)host->id << 32 | p->incarnation);
     /* each process has its own monotonic clock, so that a time which an earlier process stored is
      * useless */
-    p->now_offset = rng_between(&p->sched, 0, 100000 * ENV_S);
+    p->now_offset = rng_duration(&p->sched, DURATION_ZERO, SECONDS(100000));
     host->process = p;
     host->off = false;
     while (*end) {
@@ -402,7 +403,8 @@ void sim_start(struct sim_host *host, const struct sim_program *program, void *a
     }
     *end = p;
     sim_env_new(p, "main");
-    events_add(&sim->events, sim_time(sim) + ENV_MS, EV_START, p->envs[0], process_run_start, p);
+    events_add(&sim->events, time_add(sim_time(sim), MILLISECONDS(1)), EV_START, p->envs[0],
+               process_run_start, p);
 }
 
 static void process_run_stop(void *arg)
@@ -417,7 +419,7 @@ static void process_ask_stop(struct sim_process *p)
     struct sim *sim = p->sim;
     if (!p->stopping && p->started) {
         p->stopping = true;
-        events_add(&sim->events, sim_time(sim) + ENV_MS / 100, EV_STOP, p->envs[0],
+        events_add(&sim->events, time_add(sim_time(sim), MICROSECONDS(10)), EV_STOP, p->envs[0],
                    process_run_stop, p);
     }
 }
@@ -458,7 +460,7 @@ static void process_leave_host(struct sim_process *p, bool crashed)
     events_add(&sim->events, sim_time(sim), EV_GONE, nullptr, process_run_gone, going);
 }
 
-void process_die(struct sim_process *p, enum sim_crash kind, uint64_t when)
+void process_die(struct sim_process *p, enum sim_crash kind, struct duration when)
 {
     struct sim_host *host = p->host;
     char text[96];
@@ -561,7 +563,7 @@ struct env *sim_process_env(struct sim_process *process)
     return &process->envs[0]->env;
 }
 
-uint64_t sim_env_clock(const struct env *env)
+struct duration sim_env_clock(const struct env *env)
 {
     return ((const struct sim_env *)env)->clock;
 }

@@ -42,6 +42,8 @@ struct unit_test {
 #define UNIT_REQUIRE(cond) unit_true((cond), #cond, __FILE__, __LINE__, true)
 #define UNIT_INT(got, want) unit_int((got), (want), #got, __FILE__, __LINE__)
 #define UNIT_UINT(got, want) unit_uint((got), (want), #got, __FILE__, __LINE__)
+#define UNIT_TIME(got, want) \
+    unit_uint(TIME_CHOOSE(got, count)(got), TIME_CHOOSE(got, count)(want), #got, __FILE__, __LINE__)
 #define UNIT_STR(got, want) unit_str((got), (want), #got, __FILE__, __LINE__)
 #define UNIT_MEM(got, want, len) unit_mem((got), (want), (len), #got, __FILE__, __LINE__)
 

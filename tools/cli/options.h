@@ -30,7 +30,7 @@ struct option_row {
 #define TEXT(m) .set = option_set_text, .member = offsetof(struct cli, m)
 #define FLAG(m) .set = option_set_flag, .member = offsetof(struct cli, m)
 #define TIME(m) .set = option_set_time, .member = offsetof(struct cli, m)
-#define SECONDS(m) .set = option_set_seconds, .member = offsetof(struct cli, m)
+#define DURATION(m) .set = option_set_seconds, .member = offsetof(struct cli, m)
 #define TLS_MODE(m) .set = option_set_tls_mode, .member = offsetof(struct cli, m)
 
 option_setter option_set_text, option_set_flag, option_set_seconds, option_set_time,

@@ -5,7 +5,7 @@
 #include "tools/cli/options.h"
 #include "tools/common/procedure/consent.h"
 
-#define WAIT(help) OPTION("wait", "DURATION", help, SECONDS(options.run.wait))
+#define WAIT(help) OPTION("wait", "DURATION", help, DURATION(options.run.wait))
 
 #define READER_OPTIONS \
     OPTION("tables", "LIST", "limit its readers to these tables: 'shop.*,crm.people', or all", \
@@ -24,7 +24,7 @@
 #define MEMBER_WAIT \
     OPTION("wait", "DURATION", \
            "timeout of the change (none; a minute for a node that does not join)", \
-           SECONDS(options.member.wait)), \
+           DURATION(options.member.wait)), \
         OPTION("no-wait", nullptr, "do not wait until it is done", FLAG(options.member.no_wait))
 
 #define LOCAL_SERVER_FILES \
@@ -114,7 +114,7 @@
                TEXT(options.setup.site)), \
         OPTION("wait", "DURATION", \
                "stop waiting for the node after this time (a minute without progress)", \
-               SECONDS(options.setup.wait))
+               DURATION(options.setup.wait))
 
 #define TOKEN_LIMITS \
     OPTION("uses", "N", "how many machines the token admits (2)", TEXT(options.token.uses)), \

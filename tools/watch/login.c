@@ -164,9 +164,9 @@ static int check_account(struct watch *watch, const char *client, const char *he
     return HTTP_OK;
 }
 
-static uint64_t throttle_now(void)
+static struct instant throttle_now(void)
 {
-    return (uint64_t)(clock_seconds() * (double)ENV_S);
+    return instant_from_ns((uint64_t)(clock_seconds() * 1e9));
 }
 
 /* Comparing a login with those that are remembered is a check of its password, too. */

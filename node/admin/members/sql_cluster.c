@@ -41,8 +41,8 @@ static void put_member(struct table *table, const struct control *control,
     table_number_if(table, m->reported && leader_applied,
                     leader_applied > m->applied ? leader_applied - m->applied : 0);
     if (m->reported) {
-        table_printf(table, "%llu.%03llu", (unsigned long long)(m->age / ENV_S),
-                     (unsigned long long)(m->age % ENV_S / ENV_MS));
+        table_printf(table, "%llu.%03llu", (unsigned long long)duration_s(m->age),
+                     (unsigned long long)(duration_ms(m->age) % 1000));
     } else {
         table_text(table, nullptr);
     }
@@ -136,7 +136,7 @@ static void begin_leader_transfer(struct sql_call *call, uint64_t to)
                                       : err_text(status));
     } else {
         call->request->move.from = cluster_id(cluster);
-        call->request->move.until = env_now(call->control->loop) + LEADER_MOVE_S * ENV_S;
+        call->request->move.until = env_after(call->control->loop, LEADER_MOVE_TIME);
         call->must_wait = true;
     }
 }
@@ -176,7 +176,7 @@ static void watch_leader_transfer(struct sql_call *call, uint64_t to)
 {
     struct cluster *cluster = call->control->cluster;
     uint64_t leader = cluster_leader(cluster), from = call->request->move.from;
-    bool over = env_now(call->control->loop) >= call->request->move.until;
+    bool over = time_ge(env_now(call->control->loop), call->request->move.until);
     if (leader && leader != from) {
         if (to && leader != to) {
             sql_fail(call, ERROR_other_leader,
@@ -204,7 +204,7 @@ void sql_transfer_leader(struct sql_call *call)
     if (!sql_expect_end(call)) {
         return;
     }
-    if (call->request->move.until) {
+    if (time_is_set(call->request->move.until)) {
         watch_leader_transfer(call, to);
     } else {
         begin_leader_transfer(call, to);

@@ -11,23 +11,24 @@
 #include "node/admin/members/members.h"
 #include "protocol/base/mem.h"
 
-constexpr int DRAIN_MAX_S = 86400;
+constexpr struct duration DRAIN_MAX = SECONDS(86400);
 /* a voter asks the source twice a second; after this silence it has lost it */
-constexpr int SILENT_MS = 1500;
+constexpr struct duration SILENT_TIME = MILLISECONDS(1500);
 
 void sql_drain_node(struct sql_call *call)
 {
     struct control *control = call->control;
     bool drains = !sql_row_has(call, "UNDRAIN"), limited = drains && sql_take_word(call, "FOR");
     uint64_t seconds = 0;
-    if (limited && sql_read_number(call, &seconds) && seconds > DRAIN_MAX_S) {
-        sql_fail(call, ERROR_invalid_argument, "invalid number of seconds (0-%d)", DRAIN_MAX_S);
+    if (limited && sql_read_number(call, &seconds) && seconds > duration_s(DRAIN_MAX)) {
+        sql_fail(call, ERROR_invalid_argument, "invalid number of seconds (0-%" PRIu64 ")",
+                 duration_s(DRAIN_MAX));
     }
     if (!sql_expect_end(call)) {
         return;
     }
     if (limited) {
-        cluster_drain_for(control->cluster, seconds * ENV_S);
+        cluster_drain_for(control->cluster, SECONDS(seconds));
     } else {
         env_log(control->loop, ENV_INFO, "node: %s", drains ? "drained" : "no longer drained");
         cluster_drain(control->cluster, drains);
@@ -54,9 +55,9 @@ static bool has_lost_source(const struct cluster_member_info *m,
     bool is_up = false;
     for (const struct cluster_member_info *other = infos; other < infos + n; other++) {
         is_up = is_up || (other->role == CLUSTER_VOTER && other->up && other->reported &&
-                          other->speed.silent_ms < SILENT_MS);
+                          other->speed.silent_ms < duration_ms(SILENT_TIME));
     }
-    return is_up && m->speed.silent_ms >= SILENT_MS;
+    return is_up && m->speed.silent_ms >= duration_ms(SILENT_TIME);
 }
 
 /* Why another voter could not lead while this node is down. NULL: it could. */

@@ -13,9 +13,11 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int LASTING_S = 100; /* a node's disk hangs for so long, which exceeds every promise */
+/* a node's disk hangs for so long, which exceeds every promise */
+constexpr struct duration LASTING_TIME = SECONDS(100);
 constexpr int TRANSFER_BYTES_PER_S = 80000;
-constexpr int PATIENCE_MS = 500; /* a node waits this long for a lookup; see env_uv_connect.c */
+/* a node waits this long for a lookup; see env_uv_connect.c */
+constexpr struct duration PATIENCE = MILLISECONDS(500);
 constexpr int RANDOM_FAULTS_MAX = 3;
 
 static const struct {
@@ -164,7 +166,7 @@ static void harm_volume(struct ailments *a, enum volume_health volume, uint64_t 
 {
     if (volume > a->volume) {
         a->volume = volume;
-        a->sync_delay = sync_ms * ENV_MS;
+        a->sync_delay = MILLISECONDS(sync_ms);
     }
 }
 
@@ -195,9 +197,13 @@ static void harm_server(struct service_server *s, const struct service_fault *f)
     case FAULT_SOURCE_STAYS_CLOSED: a->cannot_persist = true; break;
     case FAULT_SOURCE_NO_GUARD:
     case FAULT_CANDIDATE_NO_GUARD: s->guard_stays_down |= !(f->dice & 1); break;
-    case FAULT_SOURCE_SLOW: a->answer_delay = (100 * ENV_MS) << f->dice % 3; break;
-    case FAULT_CANDIDATE_SLOW: a->answer_delay = (100 * ENV_MS) << f->dice % 7; break;
-    case FAULT_CANDIDATE_LAGS: a->apply_delay = (200 + f->dice % 2000) * ENV_MS; break;
+    case FAULT_SOURCE_SLOW:
+        a->answer_delay = duration_mul(MILLISECONDS(100), 1ull << f->dice % 3);
+        break;
+    case FAULT_CANDIDATE_SLOW:
+        a->answer_delay = duration_mul(MILLISECONDS(100), 1ull << f->dice % 7);
+        break;
+    case FAULT_CANDIDATE_LAGS: a->apply_delay = MILLISECONDS(200 + f->dice % 2000); break;
     case FAULT_CANDIDATE_BUSY: a->applies_long = true; break;
     case FAULT_QUERIES_KILLED: a->kills_waits = s->mysqld->has_library; break;
     default: break;
@@ -240,7 +246,7 @@ static void faults_apply(void *)
     }
     paths_set(&next);
     program_use_names(service.sim, names);
-    sim_delay_lookups(service.sim, names ? PATIENCE_MS * ENV_MS : 0);
+    sim_delay_lookups(service.sim, names ? PATIENCE : DURATION_ZERO);
     for (int i = 0; i < SERVERS; i++) {
         faults_apply_to_server(i);
     }
@@ -248,7 +254,7 @@ static void faults_apply(void *)
 
 void faults_see_start_or_end(struct mysqld *)
 {
-    sim_after(service.sim, 0, faults_apply, nullptr);
+    sim_after(service.sim, DURATION_ZERO, faults_apply, nullptr);
 }
 
 bool faults_are_active(enum fault_kind kind, int victim)
@@ -289,7 +295,7 @@ static void clear_suspect(void *arg)
     const struct state *state = service_state();
     if (!state || servers_status(state, (uint32_t)f->victim + 1).data == DATA_SUSPECT) {
         mark_suspect(f->victim, false);
-        sim_after(service.sim, ENV_S, clear_suspect, arg);
+        sim_after(service.sim, SECONDS(1), clear_suspect, arg);
     }
 }
 
@@ -314,16 +320,19 @@ static void fault_strike(struct service_fault *f)
     case FAULT_SOURCE_STAYS_CLOSED:
     case FAULT_CANDIDATE_DIES: sim_crash(s->mysqld->host, SIM_KILL); break;
     case FAULT_SOURCE_CUT:
-        sim_after(service.sim, ENV_S + f->dice % (4 * ENV_S), cut_both_ways, f);
+        sim_after(service.sim, time_add(SECONDS(1), NANOSECONDS(f->dice % duration_ns(SECONDS(4)))),
+                  cut_both_ways, f);
         break;
     case FAULT_LARGE_TRANSFER:
-        s->mysqld->next_bytes = f->duration / ENV_S * TRANSFER_BYTES_PER_S;
+        s->mysqld->next_bytes =
+            duration_s(duration_mul(duration_whole_s(f->duration), TRANSFER_BYTES_PER_S));
         break;
     case FAULT_CANDIDATE_UNFIT: mysqld_set(s->mysqld, "binlog_format", "MIXED", false); break;
     case FAULT_CANDIDATE_SUSPECT: mark_suspect(f->victim, true); break;
     case FAULT_NODE_DIES: sim_crash(service.nodes[f->victim].host, SIM_KILL); break;
     case FAULT_NODE_DISK:
-        sim_hang_disk(service.nodes[f->victim].host, f->duration ? f->duration : LASTING_S * ENV_S);
+        sim_hang_disk(service.nodes[f->victim].host,
+                      time_is_set(f->duration) ? f->duration : LASTING_TIME);
         break;
     case FAULT_JOB_FREEZES:
     case FAULT_CHECK_FREEZES: program_freeze(f->job->program, true); break;
@@ -352,7 +361,7 @@ static void fault_end(void *arg)
     if (f->kind == FAULT_NODE_DIES && !sim_host_process(service.nodes[f->victim].host)) {
         service_start_node(f->victim);
     } else if (f->kind == FAULT_NODE_DISK) {
-        sim_hang_disk(service.nodes[f->victim].host, 0);
+        sim_hang_disk(service.nodes[f->victim].host, DURATION_ZERO);
     } else if (f->kind == FAULT_FLOOD) {
         sim_crash(service.stranger, SIM_KILL);
     } else if (f->kind == FAULT_CANDIDATE_UNFIT) {
@@ -396,17 +405,17 @@ static void fault_begin(void *arg)
     bool hits_leader = KINDS[f->kind].target == HITS_NODE && f->victim == service_leader();
     snprintf(service.story + told, sizeof service.story - told, " %s%s%s%s", KINDS[f->kind].name,
              hits_leader ? "(leader)" : "", service.source_jobs ? "(in a job)" : "",
-             f->duration ? "(passes)" : "");
+             time_is_set(f->duration) ? "(passes)" : "");
     fault_note(f, true);
     fault_strike(f);
-    if (f->duration) {
+    if (time_is_set(f->duration)) {
         sim_after(service.sim, f->duration, fault_end, f);
     }
 }
 
 void faults_see_statement(struct mysqld *m, const struct thread *t)
 {
-    if (!service.source_jobs || !service.disturbed_at ||
+    if (!service.source_jobs || !time_is_set(service.disturbed_at) ||
         strcmp(t->user, "holdfast_failover") != 0) {
         return;
     }
@@ -418,7 +427,7 @@ void faults_see_statement(struct mysqld *m, const struct thread *t)
             if (f->dice >> 20 & 1) {
                 fault_begin(f);
             } else { /* the statement runs, but its answer may be lost */
-                sim_after(service.sim, 0, fault_begin, f);
+                sim_after(service.sim, DURATION_ZERO, fault_begin, f);
             }
         }
     }
@@ -429,7 +438,7 @@ void faults_see_packet(struct job *job, int server)
     const struct state *state = service_state();
     const struct source_change *change = state ? source_change_unfinished(state) : nullptr;
     for (EACH_FAULT(f)) {
-        bool counts = job->is_source_job && service.disturbed_at &&
+        bool counts = job->is_source_job && time_is_set(service.disturbed_at) &&
                       (!f->in_change || (change && change->step >= f->step));
         if (f->is_due && job->is_check && server != NOBODY) {
             f->job = job;
@@ -440,7 +449,7 @@ void faults_see_packet(struct job *job, int server)
             if (f->job) {
                 fault_begin(f);
             } else {
-                sim_after(service.sim, 0, fault_begin, f);
+                sim_after(service.sim, DURATION_ZERO, fault_begin, f);
             }
         }
     }
@@ -453,11 +462,11 @@ void faults_add(struct service_fault fault)
     CHECK(service.n_faults < FAULTS_MAX);
     struct rng *rng = sim_rng(service.sim);
     fault.dice = rng_below(rng, UINT32_MAX);
-    if (KINDS[fault.kind].always_passes && !fault.duration) {
-        fault.duration = fault.kind == FAULT_ROUTER ? rng_between(rng, 5 * ENV_S, 11 * ENV_S)
+    if (KINDS[fault.kind].always_passes && !time_is_set(fault.duration)) {
+        fault.duration = fault.kind == FAULT_ROUTER ? rng_duration(rng, SECONDS(5), SECONDS(11))
                          : fault.kind >= FAULT_OVERLOAD && fault.kind <= FAULT_LARGE_TRANSFER
-                             ? rng_between(rng, 25 * ENV_S, 45 * ENV_S)
-                             : rng_between(rng, ENV_S, 35 * ENV_S);
+                             ? rng_duration(rng, SECONDS(25), SECONDS(45))
+                             : rng_duration(rng, SECONDS(1), SECONDS(35));
     }
     if (fault.kind == FAULT_JOB_FREEZES && !fault.packet && !fault.in_change) {
         fault.in_change = rng_chance(rng, 70);
@@ -501,14 +510,14 @@ void faults_choose(void)
         struct service_fault f = {.kind = choose_kind(rng, i == of_source),
                                   .spares_leader = rng_chance(rng, 20)};
         if (!KINDS[f.kind].always_passes && rng_chance(rng, 20)) {
-            f.duration = rng_between(rng, 100 * ENV_MS, 25 * ENV_S);
+            f.duration = rng_duration(rng, MILLISECONDS(100), SECONDS(25));
         }
         if (i > of_source && f.kind != FAULT_JOB_FREEZES && rng_chance(rng, 50)) {
             *(rng_chance(rng, 50) ? &f.statement : &f.change) = 1;
             f.statement *= (unsigned)rng_between(rng, 1, 150);
             f.change *= (unsigned)rng_between(rng, 1, 14);
         } else if (i && f.kind != FAULT_JOB_FREEZES && rng_chance(rng, 70)) {
-            f.delay = rng_between(rng, 0, 15 * ENV_S);
+            f.delay = rng_duration(rng, DURATION_ZERO, SECONDS(15));
         }
         faults_add(f);
     }

@@ -37,8 +37,10 @@ static struct guard guards[SERVERS];
 static enum volume_health guard_volume(const struct service_server *s)
 {
     const struct ailments *ails = &s->mysqld->ails;
-    uint64_t test = ails->volume == VOLUME_HANGS || ails->sync_delay ? TEST_HANGS_S : TEST_EVERY_S;
-    enum volume_health health = sim_now(service.sim) < s->volume_changed_at + test * ENV_S
+    uint64_t test = ails->volume == VOLUME_HANGS || time_is_set(ails->sync_delay) ? TEST_HANGS_S
+                                                                                  : TEST_EVERY_S;
+    enum volume_health health = time_lt(sim_now(service.sim),
+                                        time_add(s->volume_changed_at, SECONDS(test)))
                                     ? s->previous_volume
                                     : ails->volume;
     return health ? health : VOLUME_HEALTHY;
@@ -48,11 +50,11 @@ static struct guard_report guard_make_report(const struct guard *g)
 {
     const struct mysqld *m = g->server->mysqld;
     struct guard_report report = barrier_read(g->page);
-    uint64_t now = sim_now(service.sim);
-    report.held_ms = report.is_holding ? now / ENV_MS - g->page->blocked_at : 0;
+    struct duration now = sim_now(service.sim);
+    report.held_ms = report.is_holding ? duration_ms(now) - g->page->blocked_at : 0;
     report.health = guard_volume(g->server);
     report.volume = m->ails.blocks_rows ? VOLUME_DATA : VOLUME_BINLOG;
-    report.binlog_quiet_ms = (now - m->grown_at) / ENV_MS;
+    report.binlog_quiet_ms = duration_ms(time_sub(now, m->grown_at));
     return report;
 }
 
@@ -99,7 +101,7 @@ static int guard_take_message(struct guard *g, struct conn *conn, const struct f
         g->pending_order = 0;
     }
     if (g->page && g->page->waiting) {
-        sim_after(service.sim, 0, guard_wake_server, g->server->mysqld);
+        sim_after(service.sim, DURATION_ZERO, guard_wake_server, g->server->mysqld);
     }
     if (m->kind != FEED_ORDER && !arms) {
         return 0;
@@ -121,7 +123,7 @@ static void guard_serve_node(void *arg)
                              .password = SOURCE_SIM_PASSWORD,
                              .tls_mode = TLS_DISABLED,
                              .connect_ms = CONNECT_MS,
-                             .answer_ms = FEED_SILENCE_MS};
+                             .answer_ms = duration_ms(FEED_SILENCE)};
     snprintf(user, sizeof user, "gate_%u", (unsigned)server_id);
     inet_ntop(AF_INET, &ip, opts.addr.host, sizeof opts.addr.host);
     for (unsigned pause_ms = RETRY_FIRST_MS;;

@@ -18,7 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-constexpr int PROOF_S = 20; /* `ready` may be true for so long after it has lost its basis */
+/* `ready` may be true for so long after it has lost its basis */
+constexpr struct duration PROOF_TIME = SECONDS(20);
 constexpr int REJOIN_S = 240;
 /* so many seeds continue from one setup, which is a third of a run */
 constexpr int SEEDS_OF_SETUP = 8;
@@ -58,7 +59,7 @@ static struct {
 
 static uint64_t seed;
 static const char *story_name = "random";
-static uint64_t longest_pause;
+static struct duration longest_pause;
 
 #ifdef HOLDFAST_MUTATIONS
 enum mutation mutation;
@@ -68,7 +69,8 @@ static bool is_recording; /* The jobs of the setup are left out. */
 
 static void see_answer(struct mysqld *m, const struct thread *t, const char *answer)
 {
-    if (is_recording && service.source_jobs && service.disturbed_at && m->history->server_id == 2) {
+    if (is_recording && service.source_jobs && time_is_set(service.disturbed_at) &&
+        m->history->server_id == 2) {
         printf("%u\t%s\t%s\n%s\n\f\n", (unsigned)t->id, t->user, t->sql, answer);
     }
 }
@@ -80,7 +82,7 @@ static bool has_leader(void *)
 
 static void operate(const char *const *statements)
 {
-    CHECK(sim_run_until(service.sim, has_leader, nullptr, 30 * ENV_S));
+    CHECK(sim_run_until(service.sim, has_leader, nullptr, SECONDS(30)));
     service_operate(statements);
     while (sim_host_process(service.operator_host)) {
         sim_step(service.sim);
@@ -148,14 +150,14 @@ static void run_without_candidate(void)
         service.faults[i].dice = dice;
     }
     faults_begin();
-    sim_run(service.sim, PROOF_S * ENV_S);
+    sim_run(service.sim, PROOF_TIME);
     if (promises_is_ready()) {
         sim_fail(service.sim, "status says ready without a candidate");
     }
     if (rng_chance(rng, 10)) {
         faults_add((struct service_fault){.kind = FAULT_SOURCE_DISK});
         faults_begin();
-        sim_run(service.sim, 300 * ENV_S);
+        sim_run(service.sim, SECONDS(300));
         promises_check_threads();
     }
 }
@@ -169,8 +171,8 @@ static void run_story(const struct story *story)
     for (size_t i = 0; i < FAULTS_MAX && story->faults[i].kind; i++) {
         faults_add(story->faults[i]);
     }
-    longest_pause =
-        promises_watch_commits((story->pause_max_s ? story->pause_max_s : PAUSE_MAX_S) * ENV_S);
+    longest_pause = promises_watch_commits(story->pause_max_s ? SECONDS(story->pause_max_s)
+                                                              : PAUSE_MAX);
     if (story->keeps_source && promises_count_failovers()) {
         sim_fail(service.sim, "a needless failover: this story has to keep its source");
     }
@@ -204,7 +206,7 @@ static void run_faults(void)
         } else {
             faults_choose();
         }
-        longest_pause = promises_watch_commits(PAUSE_MAX_S * ENV_S);
+        longest_pause = promises_watch_commits(PAUSE_MAX);
     }
 }
 
@@ -222,8 +224,8 @@ static void report_failure_and_exit(void *, const char *text)
 static bool run_seed(void)
 {
     rng_init(sim_rng(service.sim), seed, 0);
-    sim_run(service.sim,
-            rng_between(sim_rng(service.sim), options.records ? 3 * ENV_S : 0, 5 * ENV_S));
+    sim_run(service.sim, rng_duration(sim_rng(service.sim),
+                                      options.records ? SECONDS(3) : DURATION_ZERO, SECONDS(5)));
     is_recording = options.records;
     run_faults();
     if (!options.records) {
@@ -231,8 +233,9 @@ static bool run_seed(void)
         promises_await_whole(REJOIN_S, "after the faults have ended");
         printf("seed=%" PRIu64 " story=%s pause=%.2f failovers=%u time=%llu hash=%016" PRIx64
                " faults:%s\n",
-               seed, story_name, (double)longest_pause / ENV_S, promises_count_failovers(),
-               sim_now(service.sim) / ENV_S, sim_hash(service.sim), service.story);
+               seed, story_name, duration_seconds(longest_pause), promises_count_failovers(),
+               (unsigned long long)duration_s(sim_now(service.sim)), sim_hash(service.sim),
+               service.story);
     }
     return !fflush(stdout);
 }

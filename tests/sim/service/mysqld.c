@@ -14,9 +14,9 @@
 #include <string.h>
 #include <strings.h>
 
-constexpr int TICK_MS = 100;
+constexpr struct duration TICK_TIME = MILLISECONDS(100);
 constexpr int COLUMNS_MAX = 48;
-constexpr int PROBE_IDLE_S = 15;
+constexpr struct duration PROBE_IDLE_TIME = SECONDS(15);
 
 /* clang-format off */
 static const struct variable DEFAULTS[] = {
@@ -108,7 +108,7 @@ static bool commit_passes_barrier(struct mysqld *m, struct thread *t)
 {
     struct page *page = &m->page;
     bool is_held = page_cluster_holds(page, txn_position(m, t->txn));
-    uint64_t now_ms = sim_now(m->source->sim) / ENV_MS;
+    uint64_t now_ms = duration_ms(sim_now(m->source->sim));
     if (t->wait != WAITS_AT_BARRIER) {
         if (is_held || page_mode(page->state) != PAGE_ARMED) {
             return true;
@@ -140,7 +140,8 @@ bool mysqld_commit(struct mysqld *m, struct thread *t)
 {
     bool waits = mysqld_is_on(m, "rpl_semi_sync_source_enabled");
     if (t->wait < WAITS_FOR_ACK &&
-        (mysqld_commits_are_stuck(m) || env_now(m->env) < t->since + 2 * m->ails.sync_delay)) {
+        (mysqld_commits_are_stuck(m) ||
+         time_lt(env_now(m->env), time_add(t->since, duration_mul(m->ails.sync_delay, 2))))) {
         t->wait = WAITS_FOR_DISK;
         return false;
     }
@@ -225,7 +226,7 @@ static void thread_run(struct mysqld *m, struct thread *t)
 {
     LOCAL_BUF(answer, MYSQLD_TEXT_MAX);
     if (t->wait == WAITS_FOR_TURN &&
-        (m->ails.is_mute || env_now(m->env) < t->since + m->ails.answer_delay)) {
+        (m->ails.is_mute || time_lt(env_now(m->env), time_add(t->since, m->ails.answer_delay)))) {
         return;
     }
     if (!mysqld_execute(m, t, &answer)) {
@@ -254,7 +255,7 @@ static void mysqld_run_threads(struct mysqld *m)
             thread_run(m, t);
         }
         if (t->session && !t->sql && t->has_probe_row &&
-            env_now(m->env) > t->since + PROBE_IDLE_S * ENV_S) {
+            time_gt(env_now(m->env), time_add(t->since, PROBE_IDLE_TIME))) {
             sim_session_free(t->session);
         }
         if (t->session || t->sql || t == m->application) {
@@ -270,7 +271,7 @@ static void mysqld_run_threads(struct mysqld *m)
 
 void mysqld_wake(struct mysqld *m)
 {
-    env_timer_start(&m->soon, 0);
+    env_timer_start(&m->soon, DURATION_ZERO);
 }
 
 static void mysqld_woken(struct env_timer *timer)
@@ -284,7 +285,7 @@ static void mysqld_woken(struct env_timer *timer)
 static void mysqld_ticked(struct env_timer *timer)
 {
     struct mysqld *m = CONTAINER_OF(timer, struct mysqld, tick);
-    env_timer_start(timer, TICK_MS * ENV_MS);
+    env_timer_start(timer, TICK_TIME);
     if (m->ails.writes_large) {
         m->grown_at = sim_now(m->source->sim);
     }
@@ -356,11 +357,12 @@ static void mysqld_started(void *arg, struct env *env)
     m->application = thread_new(m, nullptr, 1, "application");
     env_timer_open(env, &m->tick, mysqld_ticked);
     env_timer_open(env, &m->soon, mysqld_woken);
-    env_timer_start(&m->tick, 0);
+    env_timer_start(&m->tick, DURATION_ZERO);
     channel_open(m);
     m->starts++;
     m->grown_at = sim_now(m->source->sim);
-    m->page = (struct page){.process = m->has_library ? m->started_wall : 0};
+    m->page =
+        (struct page){.process = wall_time_us(m->has_library ? m->started_wall : WALL_TIME_NONE)};
     m->on_start_or_end(m);
 }
 

@@ -36,7 +36,7 @@ struct thread {
     uint32_t id;
     char user[64];
     char *sql; /* the statement that is running; NULL: none */
-    uint64_t since;
+    struct instant since;
     enum thread_wait wait;
     bool is_interrupted; /* by KILL */
     char locks[MYSQLD_LOCKS_MAX][80];
@@ -59,7 +59,7 @@ struct channel {
     struct gtid *relay_log; /* those from relay_log[applied] on are still to be applied */
     size_t n_relay_log, applied;
     uint64_t position;
-    uint64_t busy_since; /* when the applier began its present transaction */
+    struct instant busy_since; /* when the applier began its present transaction */
     char error[200];
 
     struct env_timer retry;
@@ -71,19 +71,19 @@ struct channel {
 
 /* What is wrong with a server. All zeros: nothing. */
 struct ailments {
-    enum volume_health volume; /* the truth, which the guard needs some time to find */
-    uint64_t sync_delay;       /* ns; a commit needs two syncs */
-    bool blocks_rows;          /* a hung write of pages stops each transaction before its commit */
-    uint64_t answer_delay;     /* ns, for each statement of a client */
-    bool is_mute;              /* it admits logins and sends heartbeats, but runs no statement */
-    bool hangs_commits;        /* inside the server, although the volume is healthy */
-    bool kills_waits;          /* commits stop waiting for their ACKs, as after KILL in MariaDB */
-    bool is_locked;            /* FLUSH TABLES WITH READ LOCK */
-    bool writes_large;         /* a large transaction is being copied to the binlog */
-    bool denies_link;          /* it refuses the login of the cluster's link */
-    bool cannot_persist;       /* SET PERSIST fails */
-    bool applies_long;         /* the applier is working on one long transaction */
-    uint64_t apply_delay;      /* ns, for each transaction of the applier */
+    enum volume_health volume;  /* the truth, which the guard needs some time to find */
+    struct duration sync_delay; /* a commit needs two syncs */
+    bool blocks_rows;           /* a hung write of pages stops each transaction before its commit */
+    struct duration answer_delay; /* for each statement of a client */
+    bool is_mute;                 /* it admits logins and sends heartbeats, but runs no statement */
+    bool hangs_commits;           /* inside the server, although the volume is healthy */
+    bool kills_waits;            /* commits stop waiting for their ACKs, as after KILL in MariaDB */
+    bool is_locked;              /* FLUSH TABLES WITH READ LOCK */
+    bool writes_large;           /* a large transaction is being copied to the binlog */
+    bool denies_link;            /* it refuses the login of the cluster's link */
+    bool cannot_persist;         /* SET PERSIST fails */
+    bool applies_long;           /* the applier is working on one long transaction */
+    struct duration apply_delay; /* for each transaction of the applier */
 };
 
 struct mysqld {
@@ -107,10 +107,11 @@ struct mysqld {
     struct env *env; /* NULL: it is not running */
     struct env_timer tick, soon;
     struct thread *threads, *application;
-    uint64_t started_wall, acknowledged, unacknowledged;
+    struct wall_time started_wall;
+    uint64_t acknowledged, unacknowledged;
     unsigned starts;
-    struct page page;  /* of the barrier; its blocked_at is in milliseconds of sim_now */
-    uint64_t grown_at; /* sim_now when the binlog last grew */
+    struct page page;         /* of the barrier; its blocked_at is in milliseconds of sim_now */
+    struct duration grown_at; /* sim_now when the binlog last grew */
 };
 
 struct mysqld *mysqld_new(struct sim_host *host, uint32_t server_id);

@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-constexpr int RETRY_S = 1;
-constexpr int SILENCE_S = 60;
+constexpr struct duration RETRY_TIME = SECONDS(1);
+constexpr struct duration SILENCE = SECONDS(60);
 constexpr int SMALL_TXN = 16;
 
 static void receiver_disconnect(struct channel *c)
@@ -24,7 +24,7 @@ static void receiver_failed(void *owner, uint16_t, const char *why)
     struct channel *c = &((struct mysqld *)owner)->channel;
     snprintf(c->error, sizeof c->error, "%s", why);
     receiver_disconnect(c);
-    env_timer_start(&c->retry, c->failures++ ? RETRY_S * ENV_S : 0);
+    env_timer_start(&c->retry, c->failures++ ? RETRY_TIME : DURATION_ZERO);
 }
 
 static void receiver_take_event(struct channel *c, const uint8_t *event, size_t n)
@@ -51,7 +51,7 @@ static void receiver_readable(void *owner, const uint8_t *data, size_t n)
     struct stream_packet event;
     struct packet p;
     CHECK(!wire_feed(c->link.wire, data, n, nullptr));
-    env_timer_start(&c->retry, SILENCE_S * ENV_S);
+    env_timer_start(&c->retry, SILENCE);
     while (wire_next(c->link.wire, &p, nullptr) == 1) {
         CHECK(!stream_parse(&p, false, &event, nullptr));
         if (event.kind != STREAM_EVENT) {
@@ -105,8 +105,8 @@ static void receiver_logged_in(void *owner)
     struct mysqld *m = owner;
     LOCAL_STR(sql) = mem_printf(
         "SET @source_binlog_checksum = @@global.binlog_checksum, @source_heartbeat_period = %llu, @replica_uuid = '%s'",
-        SILENCE_S / 2 * ENV_S, mysqld_variable(m, "server_uuid")->value);
-    client_query(m->channel.login, sql, SILENCE_S * ENV_S, receiver_request_dump);
+        (unsigned long long)duration_ns(SILENCE) / 2, mysqld_variable(m, "server_uuid")->value);
+    client_query(m->channel.login, sql, SILENCE, receiver_request_dump);
 }
 
 static void receiver_connect(struct env_timer *timer)
@@ -133,7 +133,7 @@ void channel_set_receiver(struct mysqld *m, bool runs)
         c->receives = runs;
         c->failures = 0;
         c->error[0] = 0;
-        env_timer_start(&c->retry, 0);
+        env_timer_start(&c->retry, DURATION_ZERO);
     }
 }
 
@@ -154,13 +154,13 @@ static bool applier_may_commit(struct mysqld *m)
 void channel_apply(struct mysqld *m)
 {
     struct channel *c = &m->channel;
-    uint64_t now = env_now(m->env);
-    bool has_synced = now >= c->busy_since + 2 * m->ails.sync_delay;
+    struct instant now = env_now(m->env);
+    bool has_synced = time_ge(now, time_add(c->busy_since, duration_mul(m->ails.sync_delay, 2)));
     if (!channel_is_applying(m)) {
         c->busy_since = now;
     }
-    while (channel_is_applying(m) && has_synced && now >= c->busy_since + m->ails.apply_delay &&
-           applier_may_commit(m)) {
+    while (channel_is_applying(m) && has_synced &&
+           time_ge(now, time_add(c->busy_since, m->ails.apply_delay)) && applier_may_commit(m)) {
         c->busy_since = now;
         m->grown_at = sim_now(m->source->sim);
         const struct gtid *gtid = &c->relay_log[c->applied++];

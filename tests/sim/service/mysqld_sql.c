@@ -44,13 +44,14 @@ static bool sql_wait(struct call *c, enum thread_wait wait)
 
 static uint64_t sql_seconds(const struct call *c, const struct thread *t)
 {
-    return (env_now(c->m->env) - t->since) / ENV_S;
+    return duration_s(env_since(c->m->env, t->since));
 }
 
 static bool sql_wait_for_lock(struct call *c, uint64_t seconds, const char *at_timeout)
 {
     return c->t->is_interrupted ? sql_answer(c, INTERRUPTED)
-           : env_now(c->m->env) - c->t->since >= c->m->ails.answer_delay + seconds * ENV_S
+           : time_ge(env_since(c->m->env, c->t->since),
+                     time_add(c->m->ails.answer_delay, SECONDS(seconds)))
                ? sql_answer(c, at_timeout)
                : sql_wait(c, WAITS_FOR_LOCK);
 }
@@ -183,7 +184,7 @@ static bool sql_show_counters(struct call *c)
     if (strstr(c->sql, "Innodb")) {
         /* A slow sync ends, even while commits are stuck for another reason. */
         bool syncs_wait = m->ails.volume == VOLUME_HANGS ||
-                          (m->ails.sync_delay && !mysqld_commits_are_stuck(m));
+                          (time_is_set(m->ails.sync_delay) && !mysqld_commits_are_stuck(m));
         buf_printf(c->out,
                    "\nInnodb_redo_log_current_lsn\t%zu\nInnodb_redo_log_flushed_to_disk_lsn\t%zu",
                    synced + (sql_commit_is_blocked(m) && syncs_wait), synced);
@@ -194,7 +195,7 @@ static bool sql_show_counters(struct call *c)
 static bool sql_show_uptime(struct call *c)
 {
     buf_printf(c->out, "Variable_name\tValue\nUptime\t%" PRIu64,
-               env_wall(c->m->env) / 1000000 - c->m->started_wall / 1000000);
+               wall_time_s(env_wall(c->m->env)) - wall_time_s(c->m->started_wall));
     return true;
 }
 
@@ -328,13 +329,16 @@ static const char *sql_applier_state(const struct mysqld *m)
 {
     return !m->channel.applies       ? ""
            : !channel_is_applying(m) ? "Replica has read all relay log; waiting for more updates"
-           : m->ails.applies_long || m->ails.apply_delay ? "Applying batch of row changes (update)"
-                                                         : "waiting for handler commit";
+           : m->ails.applies_long || time_is_set(m->ails.apply_delay)
+               ? "Applying batch of row changes (update)"
+               : "waiting for handler commit";
 }
 
 static uint64_t sql_applier_seconds(const struct mysqld *m)
 {
-    return channel_is_applying(m) ? (env_now(m->env) - m->channel.busy_since) / ENV_S : 0;
+    return duration_s(channel_is_applying(m)
+                          ? duration_whole_s(env_since(m->env, m->channel.busy_since))
+                          : DURATION_ZERO);
 }
 
 /* A session that holds the global read lock is idle. */
@@ -601,8 +605,8 @@ static const struct statement {
 static bool sql_run(struct call *c, const struct statement *s)
 {
     const struct ailments *ails = &c->m->ails;
-    if (s->writes &&
-        (ails->volume == VOLUME_HANGS || env_now(c->m->env) < c->t->since + ails->sync_delay)) {
+    if (s->writes && (ails->volume == VOLUME_HANGS ||
+                      time_lt(env_now(c->m->env), time_add(c->t->since, ails->sync_delay)))) {
         return sql_wait(c, WAITS_FOR_DISK);
     }
     if (s->writes && (ails->volume == VOLUME_FULL || ails->volume == VOLUME_FAILS)) {

@@ -97,7 +97,7 @@ static void task_continue(struct task *t)
     } else if (t->has_ended) {
         task_free_stack(t);
         if (t->joiner) {
-            env_timer_start(&t->joiner->wake, 0);
+            env_timer_start(&t->joiner->wake, DURATION_ZERO);
         }
     }
 }
@@ -107,9 +107,9 @@ static void task_woken(struct env_timer *timer)
     task_continue(CONTAINER_OF(timer, struct task, wake));
 }
 
-static void task_pause(uint64_t ns)
+static void task_pause(struct duration duration)
 {
-    env_timer_start(&current->wake, ns);
+    env_timer_start(&current->wake, duration);
     swapcontext(&current->context, &simulator);
 }
 
@@ -130,7 +130,7 @@ static struct task *task_new(struct program *p, void (*work)(void *), void *arg)
 WRAP(struct task *, task_start, void (*work)(void *), void *arg)
 {
     struct task *t = task_new(current->program, work, arg);
-    env_timer_start(&t->wake, 0);
+    env_timer_start(&t->wake, DURATION_ZERO);
     return t;
 }
 
@@ -143,7 +143,7 @@ WRAP(void, task_cancel, struct task *t)
 {
     t->is_cancelled = true;
     if (!t->has_ended) {
-        env_timer_start(&t->wake, 0);
+        env_timer_start(&t->wake, DURATION_ZERO);
     }
 }
 
@@ -155,7 +155,7 @@ WRAP(bool, task_is_cancelled, void)
 WRAP(void, task_join, struct task *t)
 {
     for (t->joiner = current; !t->has_ended;) {
-        task_pause(ENV_S);
+        task_pause(SECONDS(1));
     }
 }
 
@@ -217,17 +217,17 @@ WRAP(int, task_poll, int fd, short events, int ms)
 {
     struct socket *s = fd < 0 ? nullptr : socket_of(fd);
     struct env *env = current->program->env;
-    uint64_t end = env_now(env) + (uint64_t)ms * ENV_MS;
+    struct instant end = env_after(env, MILLISECONDS(ms));
     /* Time passes even in a cancelled task, so that a loop without an exit shows as a delay. */
     for (bool is_over = !ms; !is_over && !socket_has_event(s, events);) {
         if (s) {
             s->waiter = current;
         }
-        task_pause(current->is_cancelled ? 0 : end - env_now(env));
+        task_pause(current->is_cancelled ? DURATION_ZERO : time_diff(end, env_now(env)));
         if (s) {
             s->waiter = nullptr;
         }
-        is_over = current->is_cancelled || env_now(env) >= end;
+        is_over = current->is_cancelled || time_ge(env_now(env), end);
     }
     return socket_has_event(s, events);
 }
@@ -252,11 +252,11 @@ struct host_address {
 WRAP(int, getaddrinfo, const char *host, const char *port, const struct addrinfo *,
      struct addrinfo **list)
 {
-    uint64_t timeout = __wrap_getenv("RES_OPTIONS") ? ENV_S : 5 * ENV_S;
+    struct duration timeout = __wrap_getenv("RES_OPTIONS") ? SECONDS(1) : SECONDS(5);
     enum name_servers state = inet_addr(host) == INADDR_NONE ? name_servers : NAMES_ANSWER;
     uint32_t ip = sim_find_ip(world, host);
     if (state != NAMES_ANSWER) {
-        task_pause(state == NAMES_ARE_SILENT ? 4 * timeout : timeout);
+        task_pause(state == NAMES_ARE_SILENT ? duration_mul(timeout, 4) : timeout);
     }
     if (state == NAMES_ARE_SILENT || !ip) {
         return ip ? EAI_AGAIN : EAI_NONAME;
@@ -330,7 +330,7 @@ WRAP(ssize_t, send, int fd, const void *data, size_t n, int)
         s->program->on_send(s->program->main->arg, s->ip);
     }
     if (s->program->is_frozen) {
-        task_pause(0);
+        task_pause(DURATION_ZERO);
     }
     if (s->error) {
         errno = EPIPE;
@@ -371,14 +371,15 @@ WRAP(int, clock_gettime, clockid_t clock, struct timespec *now)
         return __real_clock_gettime(clock, now);
     }
     struct env *env = current->program->env;
-    uint64_t ns = clock == CLOCK_REALTIME ? env_wall(env) * 1000 : env_now(env);
-    *now = (struct timespec){(time_t)(ns / ENV_S), (long)(ns % ENV_S)};
+    uint64_t ns = clock == CLOCK_REALTIME ? wall_time_us(env_wall(env)) * 1000
+                                          : instant_ns(env_now(env));
+    *now = (struct timespec){(time_t)(ns / 1000000000), (long)(ns % 1000000000)};
     return 0;
 }
 
 WRAP(int, usleep, useconds_t us)
 {
-    task_pause(us * 1000ull);
+    task_pause(MICROSECONDS(us));
     return 0;
 }
 
@@ -405,10 +406,10 @@ WRAP(void, progress_show, uint64_t, uint64_t, const char *, ...)
 
 struct program *program_start(struct env *env, const char *name, void (*main)(void *), void *arg)
 {
-    constexpr int LOAD_MS = 10;
+    constexpr struct duration LOAD_TIME = MILLISECONDS(10);
     struct program *p = MEM_NEW(struct program, .env = env, .name = name);
     p->main = task_new(p, main, arg);
-    env_timer_start(&p->main->wake, LOAD_MS * ENV_MS);
+    env_timer_start(&p->main->wake, LOAD_TIME);
     return p;
 }
 
@@ -437,7 +438,7 @@ void program_freeze(struct program *p, bool freezes)
     p->is_frozen = freezes;
     for (struct task *t = p->tasks; t && !freezes && !p->has_ended; t = t->next) {
         if (t->is_due) {
-            env_timer_start(&t->wake, 0);
+            env_timer_start(&t->wake, DURATION_ZERO);
         }
     }
 }

@@ -451,8 +451,8 @@ static void node_make(struct service_node *node, int i)
     config_defaults(&node->config);
     CHECK(!config_parse("configuration", text, &node->config, nullptr));
     node->config.tls_off = true; /* OpenSSL's random numbers do not depend on the seed */
-    CHECK(!disk_mkdir(sim_host_disk(node->host), "/data", 0));
-    CHECK(!disk_sync_dir(sim_host_disk(node->host), "/", 0));
+    CHECK(!disk_mkdir(sim_host_disk(node->host), "/data", DURATION_ZERO));
+    CHECK(!disk_sync_dir(sim_host_disk(node->host), "/", DURATION_ZERO));
 }
 
 void service_make(uint64_t seed)

@@ -18,55 +18,57 @@
 
 #include <inttypes.h>
 
-constexpr int LOOK_MS = 50;
-constexpr int PROMPT_MS = 1000; /* a commit that takes longer is not prompt */
+constexpr struct duration LOOK_TIME = MILLISECONDS(50);
+constexpr struct duration PROMPT_TIME = SECONDS(1); /* a commit that takes longer is not prompt */
 /* a cause may have ended for so long when the source change begins */
-constexpr int RENEWAL_MS = 1200;
-constexpr int OTHERS_MS = 5000; /* or for so long, if only another voter can see that */
+constexpr struct duration RENEWAL_TIME = MILLISECONDS(1200);
+/* or for so long, if only another voter can see that */
+constexpr struct duration OTHERS_TIME = MILLISECONDS(5000);
 /* a test of a volume takes up to 3 s, and is then reported */
-constexpr int VOLUME_RENEWAL_MS = 4200;
-constexpr int TICK_MS = 600;   /* the leader notices a commit after so long */
-constexpr int PING_MS = 600;   /* a silence counts from the last answer, which precedes the fault */
-constexpr int PROBE_MS = 4600; /* and a stall from the last probe, until the sessions are read */
-constexpr int UNRESPONSIVE_MS = 3000; /* for a statement */
-constexpr int OUTAGE_SEEN_S = 13;     /* `ready` may be true for so long after the last commit */
-constexpr int READY_LOOKS_MAX = 4;    /* the application needs a moment to notice a new source */
-constexpr int FLAP_FAILOVERS = 2;     /* after so many, flap protection delays the next one */
+constexpr struct duration VOLUME_RENEWAL_TIME = MILLISECONDS(4200);
+/* the leader notices a commit after so long */
+constexpr struct duration TICK_TIME = MILLISECONDS(600);
+/* a silence counts from the last answer, which precedes the fault */
+constexpr struct duration PING_TIME = MILLISECONDS(600);
+/* and a stall from the last probe, until the sessions are read */
+constexpr struct duration PROBE_TIME = MILLISECONDS(4600);
+constexpr struct duration UNRESPONSIVE_TIME = MILLISECONDS(3000); /* for a statement */
+/* `ready` may be true for so long after the last commit */
+constexpr struct duration OUTAGE_SEEN_TIME = SECONDS(13);
+constexpr int READY_LOOKS_MAX = 4; /* the application needs a moment to notice a new source */
+constexpr int FLAP_FAILOVERS = 2;  /* after so many, flap protection delays the next one */
 /* A source that answers nothing collects about 40 before that is noticed, and again after a cut
  * of the network. The default of max_connections is 151. */
 constexpr int THREADS_MAX = 100;
-constexpr int LARGE_COMMIT_S = 30;  /* ten for each MiB */
+constexpr struct duration LARGE_COMMIT_TIME = SECONDS(30); /* ten for each MiB */
 constexpr int LINK_STATEMENTS = 35; /* a new leader sends about so many before it can acknowledge */
-constexpr int STEADY_S = 6;         /* a run ends when commits have gone on for so long, */
+/* a run ends when commits have gone on for so long, */
+constexpr struct duration STEADY_TIME = SECONDS(6);
 /* or when they have been excused for so long after the last fault */
-constexpr int EXCUSED_MAX_S = 35;
-constexpr int RUN_MAX_S = 200;
+constexpr struct duration EXCUSED_MAX = SECONDS(35);
+constexpr struct duration RUN_MAX = SECONDS(200);
 constexpr int CHANGES_MAX = 1024;
 
 /* The causes for which a server may be replaced. The last three are stalls. */
 static struct causes {
-    uint64_t unreached_since, stalled_since; /* 0: it is not */
-    uint64_t large_until;  /* after a large transaction, a hung commit is put up with for so long */
-    bool was_tried[NODES]; /* it has led in this stall, and had no path */
-    uint64_t lost_at, stalled_at; /* when a cause of that group last justified a failover */
+    struct duration unreached_since, stalled_since; /* 0: it is not */
+    /* after a large transaction, a hung commit is put up with for so long */
+    struct duration large_until;
+    bool was_tried[NODES];               /* it has led in this stall, and had no path */
+    struct duration lost_at, stalled_at; /* when a cause of that group last justified a failover */
 } causes[SERVERS];
 
 static struct verdict {
     bool is_seen, is_counted, is_justified, is_for_stall, is_for_weakness;
 } verdicts[CHANGES_MAX]; /* by the number of the source change */
 
-static struct gtid_set *returned; /* the commits that have returned */
-static uint64_t committed_at;     /* the last prompt one of the application */
-static unsigned late_commits;     /* since then */
+static struct gtid_set *returned;    /* the commits that have returned */
+static struct duration committed_at; /* the last prompt one of the application */
+static unsigned late_commits;        /* since then */
 static unsigned failovers;
-static uint64_t replaced_at; /* of the last of them */
+static struct duration replaced_at; /* of the last of them */
 static bool has_replaced_weak_source;
 static bool is_spent; /* a stall has caused a failover, and no commit has followed */
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 static struct mysqld *server(int i)
 {
@@ -103,10 +105,11 @@ static void see_commit(struct mysqld *m, const struct thread *t)
                  sim_host_name(m->host));
     }
     CHECK(!gtid_set_add(returned, &m->history->txns[t->txn].gtid));
-    bool is_prompt = env_now(m->env) < t->since + PROMPT_MS * ENV_MS;
+    bool is_prompt = time_lt(env_now(m->env), time_add(t->since, PROMPT_TIME));
     /* A commit that a new link lets through is progress, however late. But that has to lead to
      * prompt ones. */
-    if (t == m->application && !is_prompt && !m->ails.sync_delay && late_commits++ < NODES) {
+    if (t == m->application && !is_prompt && !time_is_set(m->ails.sync_delay) &&
+        late_commits++ < NODES) {
         service.disturbed_at = sim_now(service.sim);
     }
     if (t == m->application && is_prompt) {
@@ -115,16 +118,16 @@ static void see_commit(struct mysqld *m, const struct thread *t)
         /* The guard does not notice if a volume recovers only for a moment. */
         const struct service_server *s = &service.servers[m->history->server_id - 1];
         if (s->previous_volume < VOLUME_SLOW ||
-            committed_at > s->volume_changed_at + VOLUME_RENEWAL_MS * ENV_MS) {
-            causes[m->history->server_id - 1].stalled_since = 0;
+            time_gt(committed_at, time_add(s->volume_changed_at, VOLUME_RENEWAL_TIME))) {
+            causes[m->history->server_id - 1].stalled_since = DURATION_ZERO;
         }
-        is_spent &= committed_at < replaced_at + TICK_MS * ENV_MS;
+        is_spent &= time_lt(committed_at, time_add(replaced_at, TICK_TIME));
     }
 }
 
 bool promises_has_committed(void)
 {
-    return committed_at;
+    return time_is_set(committed_at);
 }
 
 /* ---- the five causes ---- */
@@ -190,7 +193,7 @@ static bool server_has_path(int i)
         bool works = node_is_sound(node) && (!needs_guard || guard_reaches(i, node)) &&
                      faults_path(server(i)->host, service.nodes[node].host) == PATH_OPEN;
         bool *was_tried = &causes[i].was_tried[node];
-        *was_tried = causes[i].stalled_since &&
+        *was_tried = time_is_set(causes[i].stalled_since) &&
                      (*was_tried || (node == service_leader() && !works));
         has_path |= works && (!*was_tried || node == service_leader());
     }
@@ -201,7 +204,7 @@ static bool server_is_stalled(int i)
 {
     const struct ailments *a = &server(i)->ails;
     return a->volume >= VOLUME_SLOW || !server_has_path(i) || a->is_mute || a->hangs_commits ||
-           a->answer_delay >= UNRESPONSIVE_MS * ENV_MS || !mysqld_is_open(server(i));
+           time_ge(a->answer_delay, UNRESPONSIVE_TIME) || !mysqld_is_open(server(i));
 }
 
 static bool volume_is_weak(int i)
@@ -222,30 +225,31 @@ static bool application_stalls(int i)
 static void note_causes(int i, const struct state *state)
 {
     struct causes *c = &causes[i];
-    uint64_t now = sim_now(service.sim);
-    uint64_t after = setting_number(state, SETTING_ID_failover_after) * ENV_S;
-    uint64_t stall = setting_number(state, SETTING_ID_failover_stall) * ENV_S;
+    struct duration now = sim_now(service.sim);
+    struct duration after = setting_duration(state, SETTING_ID_failover_after);
+    struct duration stall = setting_duration(state, SETTING_ID_failover_stall);
     bool is_unreached = !server(i)->env || server_is_unreached(i),
          is_stalled = server_is_stalled(i);
-    c->large_until = faults_are_active(FAULT_LARGE_TRANSFER, i) ? now + LARGE_COMMIT_S * ENV_S
+    c->large_until = faults_are_active(FAULT_LARGE_TRANSFER, i) ? time_add(now, LARGE_COMMIT_TIME)
                                                                 : c->large_until;
-    bool has_answered = !is_unreached && now > c->lost_at + RENEWAL_MS * ENV_MS;
-    c->unreached_since = has_answered                          ? 0
-                         : !c->unreached_since && is_unreached ? now
-                                                               : c->unreached_since;
-    c->stalled_since = !is_stalled && application_stalls(i) ? 0
-                       : !c->stalled_since &&
+    bool has_answered = !is_unreached && time_gt(now, time_add(c->lost_at, RENEWAL_TIME));
+    c->unreached_since = has_answered                                       ? DURATION_ZERO
+                         : !time_is_set(c->unreached_since) && is_unreached ? now
+                                                                            : c->unreached_since;
+    c->stalled_since = !is_stalled && application_stalls(i) ? DURATION_ZERO
+                       : !time_is_set(c->stalled_since) &&
                                (is_stalled || faults_are_active(FAULT_SOURCE_NARROW, i))
                            ? now
                            : c->stalled_since;
     if (!server(i)->env ||
-        (is_unreached && now + (PING_MS + RENEWAL_MS) * ENV_MS >= c->unreached_since + after)) {
+        (is_unreached && time_ge(time_add(now, time_add(PING_TIME, RENEWAL_TIME)),
+                                 time_add(c->unreached_since, after)))) {
         c->lost_at = now;
     }
-    if (is_stalled && now + PROBE_MS * ENV_MS >= c->stalled_since + stall) {
-        c->stalled_at =
-            now +
-            (server(i)->ails.volume >= VOLUME_SLOW ? VOLUME_RENEWAL_MS - RENEWAL_MS : 0) * ENV_MS;
+    if (is_stalled && time_ge(time_add(now, PROBE_TIME), time_add(c->stalled_since, stall))) {
+        c->stalled_at = time_add(now, server(i)->ails.volume >= VOLUME_SLOW
+                                          ? time_sub(VOLUME_RENEWAL_TIME, RENEWAL_TIME)
+                                          : DURATION_ZERO);
     }
 }
 
@@ -254,19 +258,22 @@ static void judge_change(const struct source_change *change, struct env *env)
     CHECK(change->number < CHANGES_MAX);
     struct verdict *v = &verdicts[change->number];
     const struct causes *c = &causes[change->from_id - 1];
-    uint64_t began_at = sim_now(service.sim) - (env_wall(env) - change->since) * 1000;
+    struct duration began_at = time_sub(sim_now(service.sim),
+                                        time_diff(env_wall(env), change->since));
     if (!v->is_seen) {
         v->is_seen = true;
         bool leader_is_cut = node_is_cut_from(service_leader(), (int)change->from_id - 1);
-        bool is_lost = c->lost_at + (leader_is_cut ? OTHERS_MS : RENEWAL_MS) * ENV_MS >= began_at;
-        v->is_for_stall = c->stalled_at && c->stalled_at + RENEWAL_MS * ENV_MS >= began_at;
+        bool is_lost = time_ge(time_add(c->lost_at, leader_is_cut ? OTHERS_TIME : RENEWAL_TIME),
+                               began_at);
+        v->is_for_stall = time_is_set(c->stalled_at) &&
+                          time_ge(time_add(c->stalled_at, RENEWAL_TIME), began_at);
         v->is_for_weakness = v->is_for_stall && volume_is_weak((int)change->from_id - 1);
         v->is_justified = is_lost || v->is_for_stall;
         /* If a candidate's guard is missing, the nodes discover its faulty volume only when they
          * promote it. So the time limit for the pause starts again at that moment. */
         int chosen = (int)change->to_id - 1;
         if (server(chosen)->ails.volume && !guard_is_heard(chosen)) {
-            service.disturbed_at = later(service.disturbed_at, began_at);
+            service.disturbed_at = time_max(service.disturbed_at, began_at);
         }
     }
     if (v->is_counted || !source_change_is_final(change)) {
@@ -279,14 +286,14 @@ static void judge_change(const struct source_change *change, struct env *env)
     has_replaced_weak_source |= v->is_for_weakness;
     if (!v->is_justified) {
         sim_fail(service.sim, "a needless failover: db%u was replaced at %.1f s, because %s",
-                 (unsigned)change->from_id, (double)began_at / ENV_S, change->cause);
+                 (unsigned)change->from_id, duration_seconds(began_at), change->cause);
     }
 }
 
 static void look_for_causes(void *unused)
 {
     const struct state *state = nullptr;
-    sim_after(service.sim, LOOK_MS * ENV_MS, look_for_causes, unused);
+    sim_after(service.sim, LOOK_TIME, look_for_causes, unused);
     for (int node = 0; node < NODES; node++) {
         state = service_control(node) ? cluster_state(service_control(node)->cluster) : state;
     }
@@ -418,20 +425,20 @@ static bool pause_is_excused(void)
     if (faults_harm_server(i) && (failovers >= FLAP_FAILOVERS || (is_spent && !is_lost))) {
         return true;
     }
-    return !is_lost &&
-           (application_stalls(i) || stall_is_invisible(i) ||
-            (server(i)->ails.hangs_commits && sim_now(service.sim) < causes[i].large_until) ||
-            (barrier_is_armed(i) && !any_guard_is_heard()));
+    return !is_lost && (application_stalls(i) || stall_is_invisible(i) ||
+                        (server(i)->ails.hangs_commits &&
+                         time_lt(sim_now(service.sim), causes[i].large_until)) ||
+                        (barrier_is_armed(i) && !any_guard_is_heard()));
 }
 
 /* When will the last fault have begun, and the last one that passes have ended? */
-static uint64_t find_last_fault(void)
+static struct duration find_last_fault(void)
 {
-    uint64_t last = 0;
+    struct duration last = {};
     for (size_t i = 0; i < service.n_faults; i++) {
-        last = later(last, service.faults[i].delay + service.faults[i].duration);
+        last = time_max(last, time_add(service.faults[i].delay, service.faults[i].duration));
     }
-    return sim_now(service.sim) + last;
+    return time_add(sim_now(service.sim), last);
 }
 
 static uint64_t present_term(void)
@@ -440,40 +447,46 @@ static uint64_t present_term(void)
 }
 
 /* A source that is slow to answer delays each new leader. */
-static uint64_t time_for_new_leaders(bool is_down)
+static struct duration time_for_new_leaders(bool is_down)
 {
-    static uint64_t first_term, time;
+    static uint64_t first_term;
+    static struct duration time;
     first_term = is_down && first_term ? first_term : present_term();
     uint64_t leaders = present_term() ? present_term() - first_term : 0;
-    uint64_t each = LINK_STATEMENTS * server(present_source())->ails.answer_delay;
-    return time = is_down ? later(time, (leaders < NODES ? leaders : NODES) * each) : 0;
+    struct duration each = duration_mul(server(present_source())->ails.answer_delay,
+                                        LINK_STATEMENTS);
+    return time = is_down ? time_max(time, duration_mul(each, leaders < NODES ? leaders : NODES))
+                          : DURATION_ZERO;
 }
 
-uint64_t promises_watch_commits(uint64_t limit)
+struct duration promises_watch_commits(struct duration limit)
 {
-    uint64_t steady_since = sim_now(service.sim), last_fault = find_last_fault();
-    uint64_t excused_at = 0, longest = 0;
+    struct duration steady_since = sim_now(service.sim), last_fault = find_last_fault();
+    struct duration excused_at = {}, longest = {};
     unsigned ready_looks = 0;
     faults_begin();
-    for (uint64_t now = 0; now < later(last_fault, steady_since + STEADY_S * ENV_S) &&
-                           now < last_fault + RUN_MAX_S * ENV_S;) {
-        sim_run(service.sim, LOOK_MS * ENV_MS);
+    for (struct duration now = {};
+         time_lt(now, time_max(last_fault, time_add(steady_since, STEADY_TIME))) &&
+         time_lt(now, time_add(last_fault, RUN_MAX));) {
+        sim_run(service.sim, LOOK_TIME);
         now = sim_now(service.sim);
-        bool is_down = now > committed_at + ENV_S / 2;
+        bool is_down = time_gt(now, time_add(committed_at, MILLISECONDS(500)));
         excused_at = is_down && pause_is_excused() ? now : excused_at;
-        if (excused_at == now &&
-            now > later(last_fault, service.disturbed_at + EXCUSED_MAX_S * ENV_S)) {
+        if (time_eq(excused_at, now) &&
+            time_gt(now, time_max(last_fault, time_add(service.disturbed_at, EXCUSED_MAX)))) {
             break;
         }
-        steady_since = is_down ? now : later(service.disturbed_at, steady_since);
-        uint64_t pause = now - later(committed_at, later(excused_at, service.disturbed_at));
-        longest = later(longest, pause);
-        if (pause > limit + time_for_new_leaders(is_down)) {
+        steady_since = is_down ? now : time_max(service.disturbed_at, steady_since);
+        struct duration pause =
+            time_sub(now, time_max(committed_at, time_max(excused_at, service.disturbed_at)));
+        longest = time_max(longest, pause);
+        if (time_gt(pause, time_add(limit, time_for_new_leaders(is_down)))) {
             struct failover_report report = leaders_report();
             sim_fail(service.sim, "no prompt commit for %llu s; failover: %s: %.150s",
-                     limit / ENV_S, FAILOVER_STATE_NAMES[report.state], report.reason);
+                     (unsigned long long)duration_s(limit), FAILOVER_STATE_NAMES[report.state],
+                     report.reason);
         }
-        ready_looks = pause > OUTAGE_SEEN_S * ENV_S && promises_is_ready() ? ready_looks + 1 : 0;
+        ready_looks = time_gt(pause, OUTAGE_SEEN_TIME) && promises_is_ready() ? ready_looks + 1 : 0;
         if (ready_looks > READY_LOOKS_MAX) {
             sim_fail(service.sim, "status says ready while commits wait");
         }
@@ -500,7 +513,8 @@ static bool cluster_is_whole(void)
         }
         sources += is_source;
     }
-    return sources == 1 && sim_now(service.sim) < committed_at + ENV_S && promises_is_ready();
+    return sources == 1 && time_lt(sim_now(service.sim), time_add(committed_at, SECONDS(1))) &&
+           promises_is_ready();
 }
 
 static void check_alarms(const struct state *state)
@@ -514,19 +528,19 @@ static void check_alarms(const struct state *state)
 
 void promises_await_whole(unsigned seconds, const char *when)
 {
-    uint64_t began_at = sim_now(service.sim);
+    struct duration began_at = sim_now(service.sim);
     while (!cluster_is_whole()) {
-        uint64_t now = sim_now(service.sim);
+        struct duration now = sim_now(service.sim);
         bool is_down = service.is_healed &&
-                       now > later(began_at, committed_at) + PAUSE_MAX_S * ENV_S &&
+                       time_gt(now, time_add(time_max(began_at, committed_at), PAUSE_MAX)) &&
                        !pause_is_excused();
-        if (is_down || now > began_at + seconds * ENV_S) {
+        if (is_down || time_gt(now, time_add(began_at, SECONDS(seconds)))) {
             struct failover_report report = leaders_report();
             sim_fail(service.sim, "%s %s; failover: %s: %.200s",
                      is_down ? "commits do not resume" : "the cluster is not whole", when,
                      FAILOVER_STATE_NAMES[report.state], report.reason);
         }
-        sim_run(service.sim, LOOK_MS * ENV_MS + ENV_MS);
+        sim_run(service.sim, time_add(LOOK_TIME, MILLISECONDS(1)));
     }
     check_alarms(service_state());
 }

@@ -18,7 +18,7 @@ constexpr int NODES = 3;
 constexpr int SERVERS = 3;
 constexpr int FAULTS_MAX = 5;
 constexpr int NOBODY = -1;
-constexpr int PAUSE_MAX_S = 30;
+constexpr struct duration PAUSE_MAX = SECONDS(30);
 
 struct service_node {
     struct sim_host *host;
@@ -34,7 +34,7 @@ struct service_server {
     bool arms_barrier;  /* after its next start, without an order */
     /* The guard's test shows the previous state of the volume for a while after a change. */
     enum volume_health previous_volume;
-    uint64_t volume_changed_at;
+    struct duration volume_changed_at;
 };
 
 /* A program that a node has started. */
@@ -120,11 +120,11 @@ struct service_fault {
     /* It begins after `delay`, or else at the n-th statement or change of a source job, or at the
      * n-th packet that source jobs send. With `in_change`, only the packets count that are sent
      * when a source change has reached `step`. */
-    uint64_t delay;
+    struct duration delay;
     unsigned statement, change, packet;
     bool in_change;
     enum source_change_step step;
-    uint64_t duration; /* 0: it lasts */
+    struct duration duration; /* 0: it lasts */
     enum fault_nodes nodes;
     unsigned server_id; /* of the candidate; 0: the weak one */
     bool spares_leader; /* the weak node is a follower */
@@ -141,7 +141,7 @@ struct service_fault {
 struct story {
     const char *name;
     struct service_fault faults[FAULTS_MAX];
-    unsigned pause_max_s; /* 0: PAUSE_MAX_S */
+    unsigned pause_max_s; /* 0: PAUSE_MAX */
     const char *setting;  /* a statement that the operator runs first */
     bool keeps_source;    /* no failover may become final */
     bool replaces_once;   /* at most one may */
@@ -163,7 +163,7 @@ struct service {
     size_t n_faults;
     /* Random faults harm at most one node and one candidate: those that they have chosen first. */
     int weak_node, weak_candidate;
-    uint64_t disturbed_at; /* when a fault last began or ended */
+    struct duration disturbed_at; /* when a fault last began or ended */
     bool is_healed;
     char story[400]; /* the faults so far, in words */
 };
@@ -216,7 +216,7 @@ void promises_see_job_end(const struct job *job);
 void promises_await_whole(unsigned seconds, const char *when);
 /* Runs the faults, until commits have gone on for a while after the last of them. Returns the
  * longest pause. */
-uint64_t promises_watch_commits(uint64_t limit);
+struct duration promises_watch_commits(struct duration limit);
 void promises_check_threads(void);
 bool promises_is_ready(void); /* does the leader say that a failover is? */
 bool promises_has_committed(void);

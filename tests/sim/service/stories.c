@@ -2,7 +2,6 @@
  * seed still decides the details and the timing. */
 #include "tests/sim/service/service.h"
 
-#define SECONDS(n) ((uint64_t)((n) * ENV_S))
 #define AT_STEP(name) .in_change = true, .step = SOURCE_CHANGE_##name
 
 /* clang-format off */

@@ -47,13 +47,13 @@ static void a_stop_abandons_the_reload_of_the_certificate(void)
                      "[mysql]\nlisten = 0.0.0.0:3307\nsocket = /run/holdfast.sock\n"
                      "[raft]\nlisten = 127.0.0.1:4307\ninitial_cluster = 1@127.0.0.1:4307\n",
                      &config, &em) == 0);
-    UNIT_REQUIRE(disk_mkdir(sim_host_disk(host), "/data", 0) == 0);
+    UNIT_REQUIRE(disk_mkdir(sim_host_disk(host), "/data", DURATION_ZERO) == 0);
     /* The simulator schedules the node's threads differently in each round. */
     for (int round = 0; round < 10; round++) {
         sim_start(host, &program, &config);
-        sim_run(sim, 3 * ENV_S);
+        sim_run(sim, SECONDS(3));
         sim_stop(host);
-        UNIT_REQUIRE(sim_run_until(sim, has_ended, host, 10 * ENV_S));
+        UNIT_REQUIRE(sim_run_until(sim, has_ended, host, SECONDS(10)));
     }
     sim_free(sim);
 }

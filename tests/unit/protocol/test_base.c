@@ -197,25 +197,33 @@ static void addresses(void)
 static void latencies(void)
 {
     static struct latency l;
-    UNIT_UINT(latency_quantile(&l, 500), 0);
-    for (uint64_t ns = 0; ns < (uint64_t)1 << 62; ns = ns < 100 ? ns + 1 : ns + ns / 97) {
+    UNIT_TRUE(!time_is_set(latency_quantile(&l, 500)));
+    for (struct duration duration = {}; time_lt(duration, NANOSECONDS((uint64_t)1 << 62));
+         duration = time_lt(duration, NANOSECONDS(100))
+                        ? time_add(duration, NANOSECONDS(1))
+                        : time_add(duration, duration_div(duration, 97))) {
         /* A single value is found again, with a small error. */
         static struct latency one;
         memset(&one, 0, sizeof one);
-        latency_add(&one, ns);
-        uint64_t found = latency_quantile(&one, 990), off = found > ns ? found - ns : ns - found;
-        UNIT_TRUE(off <= ns / 16 + 64 || ns > (uint64_t)1 << 40);
-        UNIT_UINT(one.sum, ns);
+        latency_add(&one, duration);
+        struct duration found = latency_quantile(&one, 990), off = time_gt(found, duration)
+                                                                       ? time_sub(found, duration)
+                                                                       : time_sub(duration, found);
+        UNIT_TRUE(time_le(off, time_add(duration_div(duration, 16), NANOSECONDS(64))) ||
+                  time_gt(duration, NANOSECONDS((uint64_t)1 << 40)));
+        UNIT_TIME(one.sum, duration);
     }
     for (unsigned i = 1; i <= 1000; i++) {
-        latency_add(&l, i * 1000);
+        latency_add(&l, MICROSECONDS(i));
     }
     UNIT_UINT(l.count, 1000);
-    UNIT_TRUE(latency_quantile(&l, 500) > 460000 && latency_quantile(&l, 500) < 540000);
-    UNIT_TRUE(latency_quantile(&l, 990) > 920000 && latency_quantile(&l, 990) < 1060000);
-    UNIT_TRUE(latency_quantile(&l, 0) < 1100);
-    latency_add(&l, UINT64_MAX);
-    UNIT_TRUE(latency_quantile(&l, 1000) > (uint64_t)1 << 40);
+    UNIT_TRUE(time_gt(latency_quantile(&l, 500), MICROSECONDS(460)) &&
+              time_lt(latency_quantile(&l, 500), MICROSECONDS(540)));
+    UNIT_TRUE(time_gt(latency_quantile(&l, 990), MICROSECONDS(920)) &&
+              time_lt(latency_quantile(&l, 990), MICROSECONDS(1060)));
+    UNIT_TRUE(time_lt(latency_quantile(&l, 0), NANOSECONDS(1100)));
+    latency_add(&l, DURATION_MAX);
+    UNIT_TRUE(time_gt(latency_quantile(&l, 1000), NANOSECONDS((uint64_t)1 << 40)));
 }
 
 static void copied_texts_are_harmless(void)

@@ -12,10 +12,11 @@ static void only_managed_mode_probes_by_default(void)
 
 static void the_delay_is_short_and_bounded(void)
 {
-    UNIT_INT(decide_ack_delay_us(100, 900, false), 6000);
-    UNIT_INT(decide_ack_delay_us(100, 60000000, false), 50100);
-    UNIT_INT(decide_ack_delay_us(30000, 900, true), 80000);
-    UNIT_INT(decide_ack_delay_us(9000000, 900, true), 250000);
+    UNIT_INT(duration_us(decide_ack_delay(MICROSECONDS(100), MICROSECONDS(900), false)), 6000);
+    UNIT_INT(duration_us(decide_ack_delay(MICROSECONDS(100), MICROSECONDS(60000000), false)),
+             50100);
+    UNIT_INT(duration_us(decide_ack_delay(MICROSECONDS(30000), MICROSECONDS(900), true)), 80000);
+    UNIT_INT(duration_us(decide_ack_delay(MICROSECONDS(9000000), MICROSECONDS(900), true)), 250000);
 }
 
 UNIT_MAIN("proof", UNIT_TEST(only_managed_mode_probes_by_default),

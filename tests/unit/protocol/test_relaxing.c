@@ -10,8 +10,8 @@ static const struct durability_facts HEALTHY = {.is_enabled = true,
                                                 .is_supported = true,
                                                 .standby = STANDBY_READY,
                                                 .is_rechecked = true,
-                                                .leading_s = 100,
-                                                .calm_s = 100};
+                                                .leading_for = SECONDS(100),
+                                                .calm_for = SECONDS(100)};
 
 /* The results for a durable source and for a relaxed one. */
 #define EXPECT_EACH(durable, relaxed, ...) \
@@ -27,8 +27,8 @@ static const struct durability_facts HEALTHY = {.is_enabled = true,
 
 static void each_requirement_restores_the_syncs(void)
 {
-    EXPECT_REASON(NOT_NEEDED, f.calm_s = 3);
-    EXPECT_REASON(SETTLING, f.calm_s = 2);
+    EXPECT_REASON(NOT_NEEDED, f.calm_for = SECONDS(3));
+    EXPECT_REASON(SETTLING, f.calm_for = SECONDS(2));
     EXPECT_REASON(SETTLING, f.is_rechecked = false);
     EXPECT_REASON(BY_SETTING, f.is_enabled = false);
     EXPECT_REASON(NOT_MANAGED, f.mode = MODE_PROTECTED);
@@ -39,9 +39,9 @@ static void each_requirement_restores_the_syncs(void)
     EXPECT_REASON(NOT_FENCED, f.holds_all_commits = false);
     EXPECT_REASON(NO_CANDIDATE, f.standby = STANDBY_NONE);
     EXPECT_REASON(OUTSIDE_PROFILE, f.is_outside_profile = true);
-    EXPECT_REASON(NO_GUARD, f.unguarded_s = 10);
+    EXPECT_REASON(NO_GUARD, f.unguarded_for = SECONDS(10));
     EXPECT_REASON(UNCHECKED, f.has_unknown_checks = true);
-    EXPECT_REASON(UNCHECKED, f.unchecked_s = 120);
+    EXPECT_REASON(UNCHECKED, f.unchecked_for = SECONDS(120));
 }
 
 static void the_source_needs_a_way_back(void)
@@ -53,10 +53,10 @@ static void the_source_needs_a_way_back(void)
 
 static void the_death_of_a_node_changes_nothing(void)
 {
-    EXPECT_EACH(UNPROTECTED, NOT_NEEDED, f.leading_s = 1, f.is_protected = false);
-    EXPECT_REASON(NOT_FENCED, f.leading_s = 1, f.holds_all_commits = false);
+    EXPECT_EACH(UNPROTECTED, NOT_NEEDED, f.leading_for = SECONDS(1), f.is_protected = false);
+    EXPECT_REASON(NOT_FENCED, f.leading_for = SECONDS(1), f.holds_all_commits = false);
     EXPECT_EACH(NO_CANDIDATE, NOT_NEEDED, f.standby = STANDBY_INTERRUPTED);
-    EXPECT_REASON(NO_CANDIDATE, f.standby = STANDBY_INTERRUPTED, f.unready_s = 20);
+    EXPECT_REASON(NO_CANDIDATE, f.standby = STANDBY_INTERRUPTED, f.unready_for = SECONDS(20));
 }
 
 static void a_candidate_may_lag_but_has_to_sync(void)

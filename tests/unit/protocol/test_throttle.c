@@ -7,13 +7,13 @@
 #include <stdio.h>
 
 static struct throttle *t;
-static uint64_t now;
+static struct instant now;
 
 static void begin_with_new_throttle(void)
 {
     mem_free(t);
     t = throttle_new();
-    now = 5 * ENV_S;
+    now = instant_from_ns(duration_ns(SECONDS(5)));
 }
 
 static bool try_login(const char *user, const char *address, enum guesser_trust trust,
@@ -44,7 +44,7 @@ static unsigned attack(unsigned users, unsigned addresses, enum guesser_trust tr
         char user[16], address[16];
         snprintf(user, sizeof user, "u%u", i % users);
         snprintf(address, sizeof address, "a%u", i % addresses);
-        now += ENV_MS;
+        now = time_add(now, MILLISECONDS(1));
         checks += try_login(user, address, trust, false);
     }
     return checks;
@@ -63,7 +63,7 @@ static void the_rate_is_limited_for_addresses_and_for_accounts(void)
               THROTTLE_ACCOUNT_BURST + THROTTLE_FIRST_TRIES + 119);
     begin_with_new_throttle();
     UNIT_UINT(attack(1, 10, GUESSER_SERVER), THROTTLE_ACCOUNT_BURST + 119);
-    now += 600 * ENV_S; /* old failures are forgotten */
+    now = time_add(now, SECONDS(600)); /* old failures are forgotten */
     UNIT_TRUE(log_in("u0", "a0", GUESSER_STRANGER));
 }
 
@@ -123,18 +123,18 @@ static void strangers_take_turns(void)
 {
     struct guesser a = guesser_of("a", "a0", GUESSER_STRANGER),
                    b = guesser_of("b", "a0", GUESSER_STRANGER);
-    uint64_t last = 0, wait;
+    struct duration last = {}, wait;
     unsigned n = 0;
     begin_with_new_throttle();
-    for (; (wait = throttle_turn(t, &a, now)) != UINT64_MAX; n++) {
-        UNIT_TRUE(n == 0 ? wait == 0 : wait > last);
+    for (; !time_eq(wait = throttle_turn(t, &a, now), DURATION_MAX); n++) {
+        UNIT_TRUE(n == 0 ? !time_is_set(wait) : time_gt(wait, last));
         last = wait;
     }
-    UNIT_TRUE(n > 10 && n < 1000 && last <= 3 * ENV_S);
-    UNIT_UINT(throttle_turn(t, &b, now), UINT64_MAX);
+    UNIT_TRUE(n > 10 && n < 1000 && time_le(last, SECONDS(3)));
+    UNIT_TIME(throttle_turn(t, &b, now), DURATION_MAX);
     throttle_passed(t, &b, now);
-    UNIT_UINT(throttle_turn(t, &b, now), 0);
-    UNIT_UINT(throttle_turn(t, &a, now + 10 * ENV_S), 0);
+    UNIT_TRUE(!time_is_set(throttle_turn(t, &b, now)));
+    UNIT_TRUE(!time_is_set(throttle_turn(t, &a, time_add(now, SECONDS(10)))));
 }
 
 UNIT_MAIN("throttle", UNIT_TEST(the_rate_is_limited_for_addresses_and_for_accounts),

@@ -8,15 +8,15 @@ static const struct observation QUIET = {
     .can_store = true,
     .answers = true,
     .expects_commits = true,
-    .quiet_ms = 100000,
-    .client_quiet_ms = 100000,
+    .quiet_for = MILLISECONDS(100000),
+    .client_quiet_for = MILLISECONDS(100000),
     .guard = {.is_known = true, .health = VOLUME_HEALTHY, .binlog_quiet_ms = 100000},
     .link = LINK_IDLE,
-    .stalled_ms = 100000,
-    .guarded_ms = 100000,
-    .confirmed_ms = 100000,
+    .stalled_for = MILLISECONDS(100000),
+    .guarded_for = MILLISECONDS(100000),
+    .confirmed_for = MILLISECONDS(100000),
     .is_automatic = true,
-    .stall_limit_ms = 20000,
+    .stall_limit = MILLISECONDS(20000),
     .flap_factor = 1,
     .has_candidate = true,
     .has_healthy_candidate = true};
@@ -28,15 +28,15 @@ static const struct observation QUIET = {
         struct decision d = decide_remedy(&o); \
         UNIT_INT(d.cause, expected_cause); \
         UNIT_INT(d.remedy, expected_remedy); \
-        UNIT_UINT(d.in_ms, expected_ms); \
+        UNIT_UINT(duration_ms(d.due_in), expected_ms); \
     } while (0)
 #define EXPECT_FAILOVER(cause, ...) EXPECT(cause, REMEDY_FAILOVER, 0, __VA_ARGS__)
 #define EXPECT_NOTHING(cause, ...) EXPECT(cause, REMEDY_NONE, 0, __VA_ARGS__)
 
 static void five_causes_replace_the_source(void)
 {
-    EXPECT_FAILOVER(CAUSE_ENDED, o.is_gone = o.has_ended = true, o.stalled_ms = 0);
-    EXPECT_FAILOVER(CAUSE_SILENT, o.is_gone = true, o.stalled_ms = 0);
+    EXPECT_FAILOVER(CAUSE_ENDED, o.is_gone = o.has_ended = true, o.stalled_for = DURATION_ZERO);
+    EXPECT_FAILOVER(CAUSE_SILENT, o.is_gone = true, o.stalled_for = DURATION_ZERO);
     for (enum volume_health health = VOLUME_SLOW; health < VOLUME_HEALTHS; health++) {
         EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = health);
     }
@@ -73,12 +73,15 @@ static void a_busy_source_stays(void)
 
 static void only_a_prompt_commit_refutes_a_faulty_volume(void)
 {
-    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_FULL, o.client_quiet_ms = 3000);
-    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_FULL, o.quiet_ms = 3000);
+    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_FULL,
+                   o.client_quiet_for = MILLISECONDS(3000));
+    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_FULL, o.quiet_for = MILLISECONDS(3000));
     EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.has_new_commit = true,
-                    o.quiet_ms = 0, o.probe_ms = 8000, o.is_steady = true);
-    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.quiet_ms = 0);
-    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_SLOW, o.quiet_ms = 0, o.is_steady = true);
+                    o.quiet_for = DURATION_ZERO, o.probe_time = MILLISECONDS(8000),
+                    o.is_steady = true);
+    EXPECT_FAILOVER(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.quiet_for = DURATION_ZERO);
+    EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_SLOW, o.quiet_for = DURATION_ZERO,
+                   o.is_steady = true);
 }
 
 static void a_failover_must_be_able_to_help(void)
@@ -88,7 +91,7 @@ static void a_failover_must_be_able_to_help(void)
     EXPECT_NOTHING(CAUSE_NONE, o.is_gone = o.is_changing = true);
     EXPECT_NOTHING(CAUSE_SILENT, o.is_gone = true, o.is_automatic = false);
     EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = o.is_spent = true);
-    EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = true, o.stall_limit_ms = 0);
+    EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = true, o.stall_limit = DURATION_ZERO);
     EXPECT_NOTHING(CAUSE_HUNG, o.is_unwritable = true, o.has_candidate = false);
     EXPECT_NOTHING(CAUSE_PATH, o.commits_wait = o.lacks_all_guards = true);
     EXPECT_NOTHING(CAUSE_VOLUME, o.guard.health = VOLUME_SLOW, o.has_healthy_candidate = false);
@@ -99,20 +102,22 @@ static void a_failover_must_be_able_to_help(void)
 
 static void evidence_has_to_last_and_to_be_fresh(void)
 {
-    EXPECT(CAUSE_PATH, REMEDY_FAILOVER, 19000, o.commits_wait = true, o.guarded_ms = 1000);
+    EXPECT(CAUSE_PATH, REMEDY_FAILOVER, 19000, o.commits_wait = true, o.guarded_for = SECONDS(1));
     EXPECT(CAUSE_SILENT, REMEDY_FAILOVER, 1, o.answers = false);
-    EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 5000, o.probe_hangs = true, o.stalled_ms = 15000);
+    EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 5000, o.probe_hangs = true,
+           o.stalled_for = MILLISECONDS(15000));
     EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 20000, o.probe_hangs = true, o.flap_factor = 6);
-    EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 2000, o.probe_hangs = true, o.confirmed_ms = 1000);
+    EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 2000, o.probe_hangs = true, o.confirmed_for = SECONDS(1));
     EXPECT(CAUSE_HUNG, REMEDY_FAILOVER, 3000, o.lacks_facts = true, o.last_cause = CAUSE_HUNG);
 }
 
 static void another_leader_comes_first(void)
 {
     EXPECT(CAUSE_PATH, REMEDY_LEADER, 0, o.commits_wait = true, o.reaches_source = 2,
-           o.confirmed_ms = 3000);
+           o.confirmed_for = MILLISECONDS(3000));
     EXPECT_FAILOVER(CAUSE_PATH, o.commits_wait = true, o.reaches_source = 2);
-    EXPECT_FAILOVER(CAUSE_HUNG, o.probe_hangs = true, o.reaches_source = 2, o.confirmed_ms = 3000);
+    EXPECT_FAILOVER(CAUSE_HUNG, o.probe_hangs = true, o.reaches_source = 2,
+                    o.confirmed_for = MILLISECONDS(3000));
     EXPECT(CAUSE_SILENT, REMEDY_LEADER, 0, o.is_gone = o.job_has_failed = true,
            o.reaches_candidate = 2);
     EXPECT(CAUSE_HUNG, REMEDY_LEADER, 0, o.probe_hangs = o.is_blind = true, o.has_candidate = false,

@@ -1,7 +1,7 @@
 /* sim_life.c: runs one function as the whole life of a process on a simulated host. */
 #include "tests/unit/raft/sim_life.h"
 
-constexpr int LIFE_S = 60;
+constexpr struct duration LIFE_TIME = SECONDS(60);
 
 struct life {
     void (*run)(const struct sim_life *life, void *arg);
@@ -42,7 +42,7 @@ bool sim_life(struct sim_host *host, void (*run)(const struct sim_life *life, vo
 {
     struct life life = {.run = run, .arg = arg, .alive = true};
     sim_start(host, &program, &life);
-    bool ended = sim_run_until(sim_host_sim(host), is_gone, &life, LIFE_S * ENV_S);
-    sim_run(sim_host_sim(host), ENV_S); /* gives a ghost the time to end */
+    bool ended = sim_run_until(sim_host_sim(host), is_gone, &life, LIFE_TIME);
+    sim_run(sim_host_sim(host), SECONDS(1)); /* gives a ghost the time to end */
     return ended && !life.crashed;
 }

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 /* Each entry counts as 4 KiB. So there is a snapshot every 32 ms, and the log lasts 128 ms. */
-constexpr int ENTRY_MS = 2;
+constexpr struct duration ENTRY_TIME = MILLISECONDS(2);
 constexpr int SNAPSHOT_ENTRIES = 16;
 constexpr int KEEP_ENTRIES = 64;
 constexpr int ENTRY_BYTES = 4096;
@@ -41,7 +41,7 @@ static void write_on(void *arg)
     }
     env_post(leader->cluster->loop, MEM_NEW(struct env_msg, .run = propose_noop));
     longest_log = log_entries() > longest_log ? log_entries() : longest_log;
-    sim_after(w.sim, ENTRY_MS * ENV_MS, write_on, arg);
+    sim_after(w.sim, ENTRY_TIME, write_on, arg);
 }
 
 static bool somebody_leads(struct world *world)
@@ -58,8 +58,8 @@ static void begin_level(void)
         w.nodes[i].config.keep_bytes = KEEP_ENTRIES * ENTRY_BYTES;
         world_node_start(&w, i);
     }
-    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
-    world_run(&w, 2 * ENV_S);
+    UNIT_REQUIRE(world_until(&w, somebody_leads, SECONDS(20)));
+    world_run(&w, SECONDS(2));
     leader = world_leader(&w);
     away = &w.nodes[(leader->number + 1) % 3];
 }
@@ -69,17 +69,17 @@ static void begin(void)
 {
     begin_level();
     sim_crash(away->host, SIM_KILL);
-    sim_host_distance(away->host, 30 * ENV_MS);
+    sim_host_distance(away->host, MILLISECONDS(30));
     longest_log = 0;
     write_on(nullptr);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
 }
 
 /* The writes must have ended before the nodes are freed. */
 static void end(void)
 {
     leader = nullptr;
-    world_run(&w, 2 * ENTRY_MS * ENV_MS);
+    world_run(&w, duration_mul(ENTRY_TIME, 2));
     world_free(&w);
 }
 
@@ -92,9 +92,9 @@ static bool is_close(struct world *)
 static void a_member_returns_under_load(void)
 {
     begin();
-    sim_delay_disk(away->host, 5 * ENV_MS);
+    sim_delay_disk(away->host, MILLISECONDS(5));
     world_node_start(&w, away->number);
-    UNIT_TRUE(world_until(&w, is_close, 10 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_close, SECONDS(10)));
     printf("# %u snapshots installed\n", w.installs);
     UNIT_TRUE(w.installs == 1);
     end();
@@ -105,13 +105,13 @@ static void the_log_that_stays_for_it_is_bounded(void)
 {
     begin();
     sim_steady_disk(leader->host); /* the log also grows while the leader's own snapshot is late */
-    sim_delay_disk(away->host, 150 * ENV_MS);
+    sim_delay_disk(away->host, MILLISECONDS(150));
     world_node_start(&w, away->number);
-    world_run(&w, 15 * ENV_S);
+    world_run(&w, SECONDS(15));
     printf("# the log had up to %llu entries\n", (unsigned long long)longest_log);
     UNIT_TRUE(longest_log > 4 * KEEP_ENTRIES && longest_log < 10 * KEEP_ENTRIES);
     sim_crash(away->host, SIM_KILL);
-    world_run(&w, 4 * ENV_S);
+    world_run(&w, SECONDS(4));
     printf("# and %llu without that member\n", (unsigned long long)log_entries());
     UNIT_TRUE(log_entries() < 3 * KEEP_ENTRIES);
     end();
@@ -131,16 +131,16 @@ static bool has_ended(struct world *)
 static void a_member_is_stopped_while_it_installs(void)
 {
     begin();
-    sim_delay_disk(away->host, 5 * ENV_MS);
+    sim_delay_disk(away->host, MILLISECONDS(5));
     world_node_start(&w, away->number);
-    UNIT_REQUIRE(world_until(&w, is_installing, 10 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, is_installing, SECONDS(10)));
     rio_set_store(away->cluster->rio,
                   nullptr); /* as cluster_close does, if the rest of it is slow */
-    world_run(&w, 300 * ENV_MS);
+    world_run(&w, MILLISECONDS(300));
     sim_stop(away->host);
-    UNIT_TRUE(world_until(&w, has_ended, 10 * ENV_S));
+    UNIT_TRUE(world_until(&w, has_ended, SECONDS(10)));
     world_node_start(&w, away->number);
-    UNIT_TRUE(world_until(&w, is_close, 20 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_close, SECONDS(20)));
     end();
 }
 
@@ -170,7 +170,7 @@ static void a_member_refuses_what_it_has_acknowledged(void)
     begin_level();
     sim_cut(w.sim, away->host, leader->host);
     env_post(leader->cluster->loop, MEM_NEW(struct env_msg, .run = refuse_twice));
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_TRUE(is_match_kept);
     end();
 }

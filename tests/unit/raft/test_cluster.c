@@ -28,8 +28,9 @@ struct rig {
     uint64_t first_index; /* the highest index that the first entry in the log has had */
     uint64_t term;        /* the last term in which the node has led */
     bool alive;
-    bool torn;          /* the last entry ends inside a transaction */
-    uint64_t cut_after; /* ns; that transaction is cut this long after its entry was stored */
+    bool torn; /* the last entry ends inside a transaction */
+    /* that transaction is cut this long after its entry was stored */
+    struct duration cut_after;
     bool cut;
     bool reads_at_stop; /* a cluster_read begins just before the node stops */
     int read_status;
@@ -246,7 +247,7 @@ static void run(struct rig *rig)
 {
     rig->alive = true;
     sim_start(rig->host, &program, rig);
-    UNIT_TRUE(sim_run_until(rig->sim, is_gone, rig, 600 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig->sim, is_gone, rig, SECONDS(600)));
 }
 
 static void check_file(struct rig *rig)
@@ -365,20 +366,20 @@ static void a_manifest_does_not_name_what_was_cut(void)
                           .history = mem_new(BYTES_MAX),
                           .left = 1,
                           .torn = true,
-                          .cut_after = i * ENV_S};
+                          .cut_after = SECONDS(i)};
         sim_on_failure(rig.sim, failure, nullptr);
         rig.host = sim_host_new(rig.sim, "a");
         rig.alive = true;
         sim_start(rig.host, &program, &rig);
-        UNIT_REQUIRE(sim_run_until(rig.sim, is_cut, &rig, 60 * ENV_S));
+        UNIT_REQUIRE(sim_run_until(rig.sim, is_cut, &rig, SECONDS(60)));
         struct life *life = sim_process_get(sim_host_process(rig.host));
         UNIT_TRUE(i == 0 || !manifest_is_whole(life->cluster));
-        sim_run(rig.sim, 3 * ENV_S);
+        sim_run(rig.sim, SECONDS(3));
         UNIT_TRUE(manifest_is_whole(life->cluster));
         /* only a few extra entries may be written for that */
         UNIT_TRUE(cluster_state(life->cluster)->index < 12);
         sim_stop(rig.host);
-        UNIT_TRUE(sim_run_until(rig.sim, is_gone, &rig, 600 * ENV_S));
+        UNIT_TRUE(sim_run_until(rig.sim, is_gone, &rig, SECONDS(600)));
         UNIT_TRUE(!sim_failed(rig.sim));
         sim_free(rig.sim);
         mem_free(rig.history);

@@ -20,7 +20,7 @@ static void begin(void)
     /* With such a seed, the world leaves log_compression at its default. */
     world_make(&w, unit_seed() * WORLD_COMPRESSES_EVERY + 1,
                &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
-    sim_latency(w.sim, 50000, 60000);
+    sim_latency(w.sim, MICROSECONDS(50), MICROSECONDS(60));
     source_sim_load(w.source, 0);
     source_sim_start(w.source);
     for (size_t i = 0; i < 3; i++) {
@@ -29,8 +29,8 @@ static void begin(void)
         world_node_start(&w, i);
     }
     admin_sim_start(w.admin);
-    UNIT_REQUIRE(world_until(&w, is_streaming, 60 * ENV_S));
-    world_run(&w, 3 * ENV_S);
+    UNIT_REQUIRE(world_until(&w, is_streaming, SECONDS(60)));
+    world_run(&w, SECONDS(3));
     leader = world_leader(&w);
     follower = &w.nodes[(leader->number + 1) % 3];
 }
@@ -47,9 +47,9 @@ static uint64_t saved_of(unsigned megabytes)
     for (unsigned i = 0; i < 32 * megabytes; i++) {
         source_sim_commit(w.source, HISTORY_ROWS, 32 << 10);
     }
-    world_run(&w, ENV_MS);
-    UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 60 * ENV_S));
-    world_run(&w, 3 * ENV_S); /* all nodes catch up; another one may lead now */
+    world_run(&w, MILLISECONDS(1));
+    UNIT_REQUIRE(world_until(&w, all_is_acknowledged, SECONDS(60)));
+    world_run(&w, SECONDS(3)); /* all nodes catch up; another one may lead now */
     struct cluster_log_bytes after = cluster_log_bytes(leader->cluster);
     printf("# %llu of %llu bytes stored\n", (unsigned long long)(after.stored - before.stored),
            (unsigned long long)(after.raw - before.raw));
@@ -62,11 +62,11 @@ static void slow_disks_get_compressed_entries(void)
     begin();
     UNIT_TRUE(saved_of(24) < 2 << 20);
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 150 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, MILLISECONDS(150));
     }
     UNIT_TRUE(saved_of(64) > 4 << 20);
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 0);
+        sim_delay_disk(w.nodes[i].host, DURATION_ZERO);
     }
     (void)saved_of(104); /* the average needs that long to forget */
     UNIT_TRUE(saved_of(24) < 2 << 20);
@@ -80,8 +80,8 @@ static uint64_t saved_of_single(unsigned count, size_t bytes)
     struct cluster_log_bytes before = cluster_log_bytes(leader->cluster);
     for (unsigned i = 0; i < count; i++) {
         source_sim_commit(w.source, HISTORY_ROWS, bytes);
-        world_run(&w, ENV_MS / 10);
-        UNIT_REQUIRE(world_until(&w, all_is_acknowledged, 60 * ENV_S));
+        world_run(&w, MICROSECONDS(100));
+        UNIT_REQUIRE(world_until(&w, all_is_acknowledged, SECONDS(60)));
     }
     struct cluster_log_bytes after = cluster_log_bytes(leader->cluster);
     return (after.raw - before.raw) - (after.stored - before.stored);
@@ -91,7 +91,7 @@ static void a_single_client_gains_too(void)
 {
     begin();
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 2 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, MILLISECONDS(2));
     }
     UNIT_TRUE(saved_of_single(40, 96 << 10) > 512 << 10);
     world_free(&w);
@@ -100,7 +100,7 @@ static void a_single_client_gains_too(void)
 static void compression_ends_after_one_slow_write(void)
 {
     begin();
-    sim_hang_disk(leader->host, 150 * ENV_MS);
+    sim_hang_disk(leader->host, MILLISECONDS(150));
     UNIT_TRUE(saved_of_single(20, 400 << 10) > 0);
     (void)saved_of_single(100, 400 << 10);
     UNIT_UINT(saved_of_single(10, 400 << 10), 0);
@@ -112,7 +112,7 @@ static void the_first_large_event_is_compressed(void)
 {
     begin();
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 150 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, MILLISECONDS(150));
     }
     UNIT_TRUE(saved_of_single(1, 6 << 20) > 512 << 10);
     world_free(&w);
@@ -122,7 +122,7 @@ static void the_first_large_event_is_compressed(void)
 static void a_slow_follower_gets_compressed_entries(void)
 {
     begin();
-    sim_delay_disk(follower->host, 900 * ENV_MS);
+    sim_delay_disk(follower->host, MILLISECONDS(900));
     UNIT_TRUE(saved_of_single(1200, 32 << 10) > 1 << 20);
     world_free(&w);
 }
@@ -130,8 +130,8 @@ static void a_slow_follower_gets_compressed_entries(void)
 static void a_far_follower_gets_compressed_entries(void)
 {
     begin();
-    sim_host_distance(follower->host, 20 * ENV_MS);
-    world_run(&w, 8 * ENV_S);
+    sim_host_distance(follower->host, MILLISECONDS(20));
+    world_run(&w, SECONDS(8));
     UNIT_TRUE(saved_of(16) > 2 << 20);
     world_free(&w);
 }
@@ -145,7 +145,7 @@ static void a_follower_answers_once_for_a_commit(void)
              written = history_newest(w.history)->bytes.len;
     for (unsigned i = 0; i < COMMITS; i++) {
         source_sim_commit(w.source, HISTORY_ROWS, 1);
-        world_run(&w, 8 * ENV_MS);
+        world_run(&w, MILLISECONDS(8));
     }
     written = history_newest(w.history)->bytes.len - written;
     uint64_t others = (sim_host_received(leader->host) - before - written) / COMMITS;

@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 constexpr int NODES = 3;
-constexpr int CALM_S = 11;      /* seconds for a new cluster to settle */
-constexpr int LARGE = 34 << 20; /* bytes of a transaction */
+constexpr struct duration SETTLING_TIME = SECONDS(11); /* the time for a new cluster to settle */
+constexpr int LARGE = 34 << 20;                        /* bytes of a transaction */
 
 static struct world w;
 static unsigned failures;
@@ -44,9 +44,9 @@ static void begin(void)
         world_node_start(&w, i);
     }
     admin_sim_start(w.admin);
-    UNIT_REQUIRE(world_until(&w, operator_is_done, 60 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, operator_is_done, SECONDS(60)));
     source_sim_load(w.source, SIZE_MAX);
-    world_run(&w, CALM_S * ENV_S);
+    world_run(&w, SETTLING_TIME);
     first = leader();
     /* Of two equal voters, the one with the lower id is preferred. */
     second = first == 0 ? 1 : 0;
@@ -93,7 +93,7 @@ static void order_run(struct env_msg *)
     switch (order.call) {
     case DRAIN: cluster_drain(c, true); break;
     case UNDRAIN: cluster_drain(c, false); break;
-    case DRAIN_FOR: cluster_drain_for(c, order.value * ENV_S); break;
+    case DRAIN_FOR: cluster_drain_for(c, SECONDS(order.value)); break;
     case TRANSFER: order.result = !cluster_transfer(c, order.value); break;
     case MAY_DEMOTE: order.result = may_demote(c, order.value); break;
     case DEMOTE: demote(c, order.value); break;
@@ -107,7 +107,7 @@ static bool call(size_t node, enum call what, uint64_t value)
     order.call = what;
     order.value = value;
     env_post(order.cluster->loop, &order.msg);
-    world_run(&w, 20 * ENV_MS);
+    world_run(&w, MILLISECONDS(20));
     return order.result;
 }
 
@@ -124,15 +124,15 @@ static void a_drained_leader_hands_the_lead_to_a_voter_that_is_not_drained(void)
     uint64_t before = term();
     call(second, DRAIN, 0);
     call(first, DRAIN, 0);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_UINT(leader(), third);
     UNIT_UINT(term(), before + 1);
 
     call(third, DRAIN, 0);
-    world_run(&w, 10 * ENV_S);
+    world_run(&w, SECONDS(10));
     UNIT_UINT(term(), before + 1); /* nobody else can lead */
     call(second, UNDRAIN, 0);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_UINT(leader(), second);
     end();
 }
@@ -148,7 +148,7 @@ static void a_drained_voter_is_neither_elected_first_nor_a_successor(void)
         } else {
             UNIT_TRUE(call(first, TRANSFER, 0));
         }
-        world_run(&w, 2 * ENV_S);
+        world_run(&w, SECONDS(2));
         UNIT_UINT(leader(), third);
         UNIT_UINT(term(), before + 1);
         end();
@@ -160,12 +160,12 @@ static void a_drained_voter_does_not_get_the_lead_for_its_speed(void)
     begin();
     uint64_t before = term();
     call(second, DRAIN, 0);
-    sim_host_distance(w.node_hosts[first], 30 * ENV_MS);
-    sim_host_distance(w.node_hosts[third], 30 * ENV_MS);
-    world_run(&w, 15 * ENV_S);
+    sim_host_distance(w.node_hosts[first], MILLISECONDS(30));
+    sim_host_distance(w.node_hosts[third], MILLISECONDS(30));
+    world_run(&w, SECONDS(15));
     UNIT_UINT(term(), before);
     call(second, UNDRAIN, 0);
-    world_run(&w, 15 * ENV_S);
+    world_run(&w, SECONDS(15));
     UNIT_UINT(leader(), second);
     end();
 }
@@ -180,12 +180,12 @@ static void a_drained_node_leads_if_only_it_reaches_the_source(void)
             sim_cut(w.sim, w.db, w.node_hosts[i]);
         }
     }
-    world_run(&w, 5 * ENV_S);
+    world_run(&w, SECONDS(5));
     UNIT_UINT(leader(), second);
     uint64_t before = term();
-    world_run(&w, 15 * ENV_S);
+    world_run(&w, SECONDS(15));
     UNIT_UINT(term(), before);
-    UNIT_TRUE(sim_now(w.sim) - w.acked_at < ENV_S);
+    UNIT_TRUE(time_lt(time_sub(sim_now(w.sim), w.acked_at), SECONDS(1)));
     end();
 }
 
@@ -197,13 +197,13 @@ static void the_lead_does_not_flap_between_a_drained_node_and_sick_ones(void)
     begin();
     uint64_t before = term();
     call(first, DRAIN, 0);
-    sim_host_distance(w.node_hosts[third], 40 * ENV_MS);
+    sim_host_distance(w.node_hosts[third], MILLISECONDS(40));
     call(third, DRAIN, 0);
     for (unsigned i = 0; i < SECONDS; i++) {
         if (world_leader(&w) && leader() == second) {
-            sim_hang_disk(w.node_hosts[second], 950 * ENV_MS);
+            sim_hang_disk(w.node_hosts[second], MILLISECONDS(950));
         }
-        world_run(&w, ENV_S);
+        world_run(&w, SECONDS(1));
     }
     UNIT_TRUE(w.nodes[first].term > before + 1 && w.nodes[first].term <= before + MOVES_MOST);
     end();
@@ -214,7 +214,7 @@ static void a_drain_for_a_restart_ends_by_itself(void)
     begin();
     call(second, DRAIN_FOR, 2);
     UNIT_UINT(cluster_report_of(w.nodes[first].cluster, second + 1)->drain, DRAIN_RESTART);
-    world_run(&w, 4 * ENV_S);
+    world_run(&w, SECONDS(4));
     UNIT_UINT(cluster_report_of(w.nodes[first].cluster, second + 1)->drain, DRAIN_NONE);
     end();
 }
@@ -226,10 +226,10 @@ static void no_voter_leaves_if_the_majority_would_then_need_a_drained_one(void)
     UNIT_TRUE(!call(first, MAY_DEMOTE, third + 1));
     UNIT_TRUE(call(first, MAY_DEMOTE, second + 1));
     call(first, DEMOTE, third + 1);
-    world_run(&w, 2 * ENV_S);
+    world_run(&w, SECONDS(2));
     UNIT_UINT(cluster_voters(w.nodes[first].cluster), 3);
     call(second, UNDRAIN, 0);
-    world_run(&w, 2 * ENV_S);
+    world_run(&w, SECONDS(2));
     UNIT_UINT(cluster_voters(w.nodes[first].cluster), 2);
     end();
 }
@@ -246,14 +246,14 @@ static void the_lead_stays_during_a_large_transaction(void)
     begin();
     size_t before = source_sim_acked(w.source);
     UNIT_REQUIRE(source_sim_commit(w.source, HISTORY_ROWS, LARGE));
-    UNIT_REQUIRE(world_until(&w, leader_has_half_of_it, 60 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, leader_has_half_of_it, SECONDS(60)));
     sim_cut(w.sim, w.db, w.node_hosts[first]);
     call(first, DRAIN, 0);
-    world_run(&w, 300 * ENV_MS);
+    world_run(&w, MILLISECONDS(300));
     UNIT_UINT(leader(), first);
     UNIT_TRUE(leader_has_half_of_it(&w));
     sim_heal(w.sim, w.db, w.node_hosts[first]);
-    world_run(&w, 5 * ENV_S);
+    world_run(&w, SECONDS(5));
     UNIT_TRUE(leader() != first && source_sim_acked(w.source) > before);
     end();
 }

@@ -77,19 +77,19 @@ static uint64_t pause_ms(uint64_t seed, uint64_t distance_ms)
         nodes[i] = (struct node){.id = i + 1, .host = sim_host_new(sim, names[i])};
         sim_start(nodes[i].host, &program, &nodes[i]);
     }
-    UNIT_REQUIRE(sim_run_until(sim, somebody_leads, nodes, 20 * ENV_S));
+    UNIT_REQUIRE(sim_run_until(sim, somebody_leads, nodes, SECONDS(20)));
     for (unsigned i = 0; i < NODES; i++) {
         *(nodes[i].leads ? &leader : &others[n++]) = &nodes[i];
     }
-    sim_host_distance(others[seed % 2]->host, distance_ms * ENV_MS);
-    sim_run(sim, 3 * ENV_S + rng_between(sim_rng(sim), 0, ENV_S));
+    sim_host_distance(others[seed % 2]->host, MILLISECONDS(distance_ms));
+    sim_run(sim, time_add(SECONDS(3), rng_duration(sim_rng(sim), DURATION_ZERO, SECONDS(1))));
     UNIT_REQUIRE(leader && leader->leads);
 
-    uint64_t killed_at = sim_now(sim);
+    struct duration killed_at = sim_now(sim);
     sim_crash(leader->host, SIM_KILL);
     leader->leads = false;
-    UNIT_TRUE(sim_run_until(sim, somebody_leads, nodes, 60 * ENV_S));
-    uint64_t pause = (sim_now(sim) - killed_at) / ENV_MS;
+    UNIT_TRUE(sim_run_until(sim, somebody_leads, nodes, SECONDS(60)));
+    uint64_t pause = duration_ms(time_sub(sim_now(sim), killed_at));
     sim_free(sim);
     return pause;
 }

@@ -7,8 +7,6 @@
 
 #include <stdio.h>
 
-#define US (ENV_MS / 1000)
-
 static struct world w;
 static struct world_node *leader, *near, *far; /* the two followers; `far` has the lower id */
 
@@ -22,7 +20,7 @@ static void begin(void)
     /* Some seeds make the simulator force log_compression on. This seed is never one of them. */
     world_make(&w, unit_seed() * WORLD_COMPRESSES_EVERY + 1,
                &(struct world_options){.nodes = 3, .flavour = FLAVOUR_MYSQL, .calm = true});
-    sim_latency(w.sim, 50 * US, 60 * US);
+    sim_latency(w.sim, MICROSECONDS(50), MICROSECONDS(60));
     source_sim_load(w.source, 0);
     source_sim_start(w.source);
     for (size_t i = 0; i < 3; i++) {
@@ -31,12 +29,12 @@ static void begin(void)
         world_node_start(&w, i);
     }
     admin_sim_start(w.admin);
-    UNIT_REQUIRE(world_until(&w, is_streaming, 60 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, is_streaming, SECONDS(60)));
     leader = world_leader(&w);
     far = &w.nodes[leader->number == 0 ? 1 : 0];
     near = &w.nodes[leader->number == 2 ? 1 : 2];
-    sim_host_distance(far->host, 200 * US);
-    world_run(&w, 3 * ENV_S);
+    sim_host_distance(far->host, MICROSECONDS(200));
+    world_run(&w, SECONDS(3));
 }
 
 static void end(void)
@@ -45,7 +43,7 @@ static void end(void)
     world_free(&w);
 }
 
-static void commit_steadily(unsigned count, uint64_t interval)
+static void commit_steadily(unsigned count, struct duration interval)
 {
     for (unsigned i = 0; i < count; i++) {
         source_sim_commit(w.source, HISTORY_ROWS, 300);
@@ -54,16 +52,16 @@ static void commit_steadily(unsigned count, uint64_t interval)
 }
 
 /* Returns the time that one more commit takes. */
-static uint64_t commit_once(void)
+static struct duration commit_once(void)
 {
-    uint64_t began = sim_now(w.sim);
+    struct duration began = sim_now(w.sim);
     size_t count = w.history->n_txns + 1;
     source_sim_commit(w.source, HISTORY_ROWS, 300);
     while (source_sim_acked(w.source) < count) {
-        UNIT_REQUIRE(sim_now(w.sim) - began < 10 * ENV_S);
-        world_run(&w, 10 * US);
+        UNIT_REQUIRE(time_lt(time_sub(sim_now(w.sim), began), SECONDS(10)));
+        world_run(&w, MICROSECONDS(10));
     }
-    return sim_now(w.sim) - began;
+    return time_sub(sim_now(w.sim), began);
 }
 
 static uint64_t writes_of(const struct world_node *node)
@@ -76,11 +74,11 @@ static uint64_t writes_of(const struct world_node *node)
 static void only_a_majority_gets_each_entry_at_once(void)
 {
     begin();
-    commit_steadily(1000, 300 * US);
+    commit_steadily(1000, MICROSECONDS(300));
     printf("# %llu and %llu writes\n", (unsigned long long)writes_of(near),
            (unsigned long long)writes_of(far));
     UNIT_TRUE(writes_of(far) < writes_of(near) * 2 / 3);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_UINT(core_applied(far->cluster->core), core_last(leader->cluster->core));
     end();
 }
@@ -90,7 +88,7 @@ static void all_members_get_the_entries_of_a_single_client_at_once(void)
     begin();
     for (int i = 0; i < 300; i++) {
         (void)commit_once();
-        world_run(&w, 700 * US); /* the far follower finishes its write */
+        world_run(&w, MICROSECONDS(700)); /* the far follower finishes its write */
     }
     printf("# %llu and %llu writes\n", (unsigned long long)writes_of(near),
            (unsigned long long)writes_of(far));
@@ -101,11 +99,11 @@ static void all_members_get_the_entries_of_a_single_client_at_once(void)
 static void the_other_follower_steps_in_when_a_disk_stalls(void)
 {
     begin();
-    commit_steadily(100, 300 * US);
-    sim_hang_disk(near->host, 200 * ENV_MS);
-    UNIT_TRUE(commit_once() < 5 * ENV_MS);
+    commit_steadily(100, MICROSECONDS(300));
+    sim_hang_disk(near->host, MILLISECONDS(200));
+    UNIT_TRUE(time_lt(commit_once(), MILLISECONDS(5)));
     uint64_t before = writes_of(far);
-    commit_steadily(300, 300 * US); /* that is the time of 45 batches */
+    commit_steadily(300, MICROSECONDS(300)); /* that is the time of 45 batches */
     printf("# %llu writes\n", (unsigned long long)(writes_of(far) - before));
     UNIT_TRUE(writes_of(far) - before > 80);
     end();
@@ -121,11 +119,11 @@ static void a_shorter_log_does_not_delay_an_election(void)
 {
     begin();
     sim_cut(w.sim, leader->host, far->host);
-    commit_steadily(5, ENV_MS);
+    commit_steadily(5, MILLISECONDS(1));
     sim_crash(leader->host, SIM_KILL);
     sim_reset(w.sim, leader->host, far->host);
     sim_heal_all(w.sim);
-    UNIT_TRUE(world_until(&w, near_leads, 90 * ENV_MS));
+    UNIT_TRUE(world_until(&w, near_leads, MILLISECONDS(90)));
     end();
 }
 
@@ -133,10 +131,10 @@ static void transactions_share_an_entry_while_the_leader_writes(void)
 {
     begin();
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 2 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, MILLISECONDS(2));
     }
     uint64_t entries = core_last(leader->cluster->core), writes = writes_of(leader);
-    commit_steadily(1000, 300 * US);
+    commit_steadily(1000, MICROSECONDS(300));
     entries = core_last(leader->cluster->core) - entries;
     writes = writes_of(leader) - writes;
     printf("# %llu entries in %llu writes\n", (unsigned long long)entries,
@@ -148,11 +146,12 @@ static void transactions_share_an_entry_while_the_leader_writes(void)
 /* ---- overload ---- */
 
 /* Keeps 4 MiB waiting for ACKs, and returns what the leader called saturated at the end. */
-static enum saturation overload(uint64_t ns)
+static enum saturation overload(struct duration duration)
 {
     constexpr int CLIENTS = 128;
     uint64_t term = core_term(leader->cluster->core);
-    for (uint64_t until = sim_now(w.sim) + ns; sim_now(w.sim) < until; world_run(&w, ENV_MS)) {
+    for (struct duration until = time_add(sim_now(w.sim), duration); time_lt(sim_now(w.sim), until);
+         world_run(&w, MILLISECONDS(1))) {
         for (size_t n = w.history->n_txns - source_sim_acked(w.source); n < CLIENTS; n++) {
             source_sim_commit(w.source, HISTORY_ROWS, 32 << 10);
         }
@@ -164,12 +163,12 @@ static enum saturation overload(uint64_t ns)
 static void saturated_links_are_named(void)
 {
     begin();
-    commit_steadily(2000, ENV_MS);
+    commit_steadily(2000, MILLISECONDS(1));
     UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
     sim_throttle(leader->host, 2 << 20);
-    UNIT_INT(overload(10 * ENV_S), SATURATED_NETWORK);
+    UNIT_INT(overload(SECONDS(10)), SATURATED_NETWORK);
     UNIT_INT(cluster_speed_of(near->cluster, leader->id)->saturation, SATURATED_NETWORK);
-    world_run(&w, 8 * ENV_S);
+    world_run(&w, SECONDS(8));
     UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
     end();
 }
@@ -184,9 +183,9 @@ static void a_busy_leader_that_becomes_far_hands_over(void)
 {
     begin();
     for (int i = 0; i < 15000 && !another_leads(&w); i++) {
-        sim_host_distance(leader->host, i < 2000 ? 0 : 30 * ENV_MS);
+        sim_host_distance(leader->host, i < 2000 ? DURATION_ZERO : MILLISECONDS(30));
         source_sim_commit(w.source, HISTORY_ROWS, 1500);
-        world_run(&w, ENV_MS);
+        world_run(&w, MILLISECONDS(1));
         UNIT_REQUIRE(!cluster_saturation(leader->cluster));
     }
     UNIT_TRUE(another_leads(&w));
@@ -197,12 +196,12 @@ static void a_saturated_disk_is_named(void)
 {
     begin();
     for (size_t i = 0; i < 3; i++) {
-        sim_delay_disk(w.nodes[i].host, 40 * ENV_MS);
+        sim_delay_disk(w.nodes[i].host, MILLISECONDS(40));
     }
-    commit_steadily(3000, ENV_MS);
+    commit_steadily(3000, MILLISECONDS(1));
     UNIT_INT(cluster_saturation(leader->cluster), SATURATED_NOTHING);
-    UNIT_INT(overload(3 * ENV_S), SATURATED_DISK);
-    UNIT_UINT(store_rest_after(cluster_store(leader->cluster), ENV_MS), 3 * ENV_MS);
+    UNIT_INT(overload(SECONDS(3)), SATURATED_DISK);
+    UNIT_TIME(store_rest_after(cluster_store(leader->cluster), MILLISECONDS(1)), MILLISECONDS(3));
     end();
 }
 

@@ -42,8 +42,8 @@ static void begin(void)
     for (unsigned i = 0; i < 3; i++) {
         world_node_start(&w, i);
     }
-    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
-    world_run(&w, 2 * ENV_S);
+    UNIT_REQUIRE(world_until(&w, somebody_leads, SECONDS(20)));
+    world_run(&w, SECONDS(2));
     leader = world_leader(&w);
     UNIT_REQUIRE(leader != nullptr);
 }
@@ -117,12 +117,12 @@ static void begin_poll(unsigned *done)
 /* Asks for new reports. Returns how long that took, in ms. */
 static uint64_t poll(void)
 {
-    uint64_t since = sim_now(w.sim);
+    struct duration since = sim_now(w.sim);
     answers = 0;
     begin_poll(&answers);
-    UNIT_TRUE(world_until(&w, is_done, 10 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_done, SECONDS(10)));
     UNIT_UINT(answers, 1);
-    return (sim_now(w.sim) - since) / ENV_MS;
+    return duration_ms(time_sub(sim_now(w.sim), since));
 }
 
 static void all_answer_at_once(void)
@@ -134,14 +134,14 @@ static void all_answer_at_once(void)
     for (unsigned i = 0; i < 5; i++) {
         UNIT_TRUE(poll() < 100);
         UNIT_TRUE(polled(a) && polled(b));
-        world_run(&w, 230 * ENV_MS);
+        world_run(&w, MILLISECONDS(230));
     }
     unsigned done = 0;
     begin_poll(&done);
     /* their answers to the previous poll do not count for this one */
     UNIT_TRUE(!polled(a) && !polled(b));
     begin_poll(&done);
-    world_run(&w, 100 * ENV_MS);
+    world_run(&w, MILLISECONDS(100));
     UNIT_UINT(done, 2);
     end();
 }
@@ -155,9 +155,10 @@ static void who_is_not_there_does_not_answer(void)
     UNIT_TRUE(poll() < 100);
     cut_off(a);
     uint64_t took = poll();
-    UNIT_TRUE(took >= CLUSTER_POLL_S * 1000 && took < CLUSTER_POLL_S * 1000 + 100);
+    UNIT_TRUE(took >= (int)duration_s(CLUSTER_POLL_TIME) * 1000 &&
+              took < (int)duration_s(CLUSTER_POLL_TIME) * 1000 + 100);
     UNIT_TRUE(!polled(a) && polled(b));
-    world_run(&w, 5 * ENV_S); /* the leader has noticed by now */
+    world_run(&w, SECONDS(5)); /* the leader has noticed by now */
     UNIT_TRUE(poll() < 100);
     UNIT_TRUE(!polled(a) && polled(b));
     end();
@@ -174,14 +175,14 @@ static void a_new_life_asks_and_answers_anew(void)
     UNIT_TRUE(poll() < 100);
     UNIT_TRUE(!polled(a));
     world_node_start(&w, a);
-    world_run(&w, 3 * ENV_S);
+    world_run(&w, SECONDS(3));
     UNIT_TRUE(poll() < 100);
     UNIT_TRUE(polled(a));
     size_t was = leader->number;
     sim_crash(w.node_hosts[was], SIM_KILL);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     world_node_start(&w, was);
-    world_run(&w, 3 * ENV_S);
+    world_run(&w, SECONDS(3));
     leader = &w.nodes[was]; /* it can poll whether it leads or not */
     UNIT_TRUE(poll() < 100);
     UNIT_TRUE(polled(a));
@@ -206,12 +207,12 @@ static uint64_t ask(const char *statement)
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, leader->host);
     admin_sim_start(w.mover);
-    uint64_t since = sim_now(w.sim);
-    UNIT_TRUE(world_until(&w, is_done, 8 * ENV_S));
+    struct duration since = sim_now(w.sim);
+    UNIT_TRUE(world_until(&w, is_done, SECONDS(8)));
     UNIT_STR(error, "");
-    uint64_t took = (sim_now(w.sim) - since) / ENV_MS;
+    uint64_t took = duration_ms(time_sub(sim_now(w.sim), since));
     sim_crash(w.tool2, SIM_KILL);
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
     return took;
 }
 
@@ -241,16 +242,16 @@ static void begin_with_files(void)
 {
     begin();
     admin_sim_start(w.admin);
-    UNIT_REQUIRE(world_until(&w, is_set_up, 60 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, is_set_up, SECONDS(60)));
     for (unsigned i = 1; i < FILES; i++) {
         source_sim_load(w.source, 5 * i);
-        UNIT_REQUIRE(world_until(&w, is_idle, 60 * ENV_S));
+        UNIT_REQUIRE(world_until(&w, is_idle, SECONDS(60)));
         UNIT_TRUE(source_sim_rotate(w.source));
     }
-    UNIT_REQUIRE(world_until(&w, has_files, 60 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, has_files, SECONDS(60)));
     leader = world_leader(&w);
     (void)ask("SET GLOBAL holdfast_replica_grace = 20");
-    world_run(&w, 25 * ENV_S);
+    world_run(&w, SECONDS(25));
     UNIT_REQUIRE(world_leader(&w) == leader);
 }
 
@@ -277,7 +278,7 @@ static void what_a_replica_of_another_node_needs_now_stays(void)
         begin_with_files();
         UNIT_TRUE(!need_of(0) && !need_of(1) && !need_of(2));
         replica_sim_start(w.replicas[0]);
-        UNIT_REQUIRE(world_until(&w, a_replica_reads, 20 * ENV_S));
+        UNIT_REQUIRE(world_until(&w, a_replica_reads, SECONDS(20)));
         if (!need_of(leader->number)) {
             break;
         }
@@ -301,15 +302,15 @@ static void a_member_that_cannot_be_asked_holds_all(void)
     size_t before = files(), a = (leader->number + 1) % 3;
     cut_off(a);
     /* the leader has not noticed yet that the member is gone, so it waits for its answer */
-    UNIT_TRUE(ask("PURGE BINARY LOGS BEFORE NOW()") >= CLUSTER_POLL_S * 1000);
+    UNIT_TRUE(ask("PURGE BINARY LOGS BEFORE NOW()") >= (int)duration_s(CLUSTER_POLL_TIME) * 1000);
     UNIT_TRUE(files() >= before);
-    world_run(&w, 5 * ENV_S);
+    world_run(&w, SECONDS(5));
     UNIT_TRUE(ask("PURGE BINARY LOGS BEFORE NOW()") < 200);
     UNIT_TRUE(files() >= before);
-    world_run(&w, 10 * ENV_S);
+    world_run(&w, SECONDS(10));
     (void)ask("PURGE BINARY LOGS BEFORE NOW()");
     UNIT_TRUE(files() >= before);
-    world_run(&w, 10 * ENV_S); /* replica_grace is over */
+    world_run(&w, SECONDS(10)); /* replica_grace is over */
     (void)ask("PURGE BINARY LOGS BEFORE NOW()");
     UNIT_UINT(files(), 1);
     end();

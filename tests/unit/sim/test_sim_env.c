@@ -92,7 +92,7 @@ static void run_body(struct small *s, struct sim_host *host,
     s->body = body;
     s->gone = false;
     sim_start(host, &small_program, s);
-    sim_run(s->sim, 100 * ENV_S);
+    sim_run(s->sim, SECONDS(100));
 }
 
 /* ---- messages, timers, joins ---- */
@@ -103,7 +103,7 @@ struct note {
     unsigned *next;
     bool *in_order;
     struct env *env;
-    uint64_t *ran_at;
+    struct instant *ran_at;
     bool write;
     struct small *s;
 };
@@ -130,7 +130,7 @@ constexpr int NOTES = 200;
 static struct note notes[NOTES];
 static unsigned notes_next;
 static bool notes_in_order;
-static uint64_t note_times[NOTES];
+static struct instant note_times[NOTES];
 
 static void post_all(struct small *s, struct env *env)
 {
@@ -172,7 +172,9 @@ static void posts_arrive_in_order_and_joins_wait(void)
         UNIT_TRUE(s.gone && !s.crashed);
         UNIT_TRUE(notes_in_order);
         UNIT_UINT(notes_next, NOTES);
-        UNIT_TRUE(note_times[51] >= note_times[50] + 200000); /* a sync keeps its env busy */
+        UNIT_TRUE(
+            time_ge(note_times[51],
+                    time_add(note_times[50], MICROSECONDS(200)))); /* a sync keeps its env busy */
         UNIT_UINT(sim_loop_file_calls(s.host), 0);
         end_sim(sim);
     }
@@ -183,22 +185,22 @@ static void timer_fired(struct env_timer *timer)
     struct small *s = CONTAINER_OF(timer, struct small, timer);
     s->n++;
     if (s->n < 5) {
-        env_timer_start(timer, 10 * ENV_MS);
+        env_timer_start(timer, MILLISECONDS(10));
     }
 }
 
 static void start_timer(struct small *s, struct env *env)
 {
     env_timer_open(env, &s->timer, timer_fired);
-    env_timer_start(&s->timer, ENV_S);
+    env_timer_start(&s->timer, SECONDS(1));
     env_timer_stop(&s->timer);
-    env_timer_start(&s->timer, 3600 * ENV_S);
-    env_timer_start(&s->timer, 10 * ENV_MS);
+    env_timer_start(&s->timer, SECONDS(3600));
+    env_timer_start(&s->timer, MILLISECONDS(10));
 }
 
 static void stop_timer(struct small *s, struct env *)
 {
-    env_timer_start(&s->timer, ENV_MS);
+    env_timer_start(&s->timer, MILLISECONDS(1));
     env_timer_close(&s->timer);
     env_timer_close(&s->timer);
 }
@@ -210,12 +212,12 @@ static void timers_fire_when_due(void)
     s.host = sim_host_new(sim, "a");
     s.body = start_timer;
     sim_start(s.host, &small_program, &s);
-    sim_run(sim, 35 * ENV_MS);
+    sim_run(sim, MILLISECONDS(35));
     UNIT_UINT(s.n, 3);
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     UNIT_UINT(s.n, 5);
     sim_stop(s.host);
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     UNIT_UINT(s.n, 5);
     UNIT_TRUE(s.gone);
     end_sim(sim);
@@ -325,7 +327,7 @@ static int crash_of(uint64_t seed, void (*body)(struct small *, struct env *), e
     run_body(&s, host, body);
     UNIT_INT(s.rv, 0);
     sim_crash(host, kind);
-    sim_run(sim, ENV_S);
+    sim_run(sim, SECONDS(1));
     UNIT_TRUE(s.gone && s.crashed);
     int n = new_sectors(host);
     end_sim(sim);
@@ -462,7 +464,7 @@ static void a_rename_is_one_change(void)
         run_body(&s, host, move);
         if (seed % 2) {
             sim_crash(host, SIM_KILL);
-            sim_run(sim, ENV_S);
+            sim_run(sim, SECONDS(1));
             sim_set_back(host, disk_image(sim_host_disk(host), sim_now(sim), true, sim_rng(sim)));
         } else {
             sim_crash(host, SIM_POWER);
@@ -626,7 +628,7 @@ static void nobody_sees_what_a_ghost_does(void)
     s.body = ghost_writes;
     s.keep = true;
     sim_start(host, &small_program, &s);
-    sim_run(sim, ENV_S);
+    sim_run(sim, SECONDS(1));
     UNIT_TRUE(s.crashed);
     UNIT_INT(s.rv, 0); /* the program has not noticed anything */
     UNIT_UINT(s.stops, 1);

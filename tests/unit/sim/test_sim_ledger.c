@@ -74,7 +74,7 @@ static void a_record_may_end_in_zeros(void)
         struct ledger *ledger = ledger_new(sim, &host, 1, nullptr);
         for (unsigned starts = 0; starts < 2; starts++) {
             sim_start(host, &program, &logs[i]);
-            sim_run(sim, 100 * ENV_S);
+            sim_run(sim, SECONDS(100));
         }
         UNIT_UINT(logs[i].found, logs[i].n);
         ledger_started(ledger, 0);
@@ -103,13 +103,13 @@ static void what_a_disk_had_that_was_given_up_counts(void)
     }
     struct ledger *ledger = ledger_new(sim, hosts, NODES, nullptr);
     sim_start(hosts[0], &program, &first);
-    sim_run(sim, 100 * ENV_S);
+    sim_run(sim, SECONDS(100));
     ledger_started(ledger, 0);
     ledger_wiped(ledger, 0);
     UNIT_UINT(ledger_term(ledger, 0, 1), 0);
     UNIT_TRUE(!ledger_has_entry(ledger, 2, TERM));
     sim_start(hosts[1], &program, &second);
-    sim_run(sim, 100 * ENV_S);
+    sim_run(sim, SECONDS(100));
     ledger_started(ledger, 1);
     UNIT_TRUE(ledger_has_entry(ledger, 2, TERM));
     UNIT_TRUE(!ledger_has_entry(ledger, 2, TERM + 1));

@@ -200,7 +200,7 @@ static void client_readable(void *owner, const uint8_t *data, size_t n)
     }
     if (c->slow) {
         env_stream_pause(c->stream, true);
-        env_timer_start(&c->timer, 5 * ENV_MS);
+        env_timer_start(&c->timer, MILLISECONDS(5));
     }
 }
 
@@ -312,13 +312,13 @@ static void bytes_come_back_whole_and_in_order(void)
     for (int slow = 0; slow < 2; slow++) {
         struct pair *p = pair_new(unit_seed(), "db1:3306");
         p->client.slow = slow;
-        UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, 100 * ENV_S));
+        UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, SECONDS(100)));
         UNIT_UINT(p->client.wrong, 0);
         UNIT_UINT(p->client.connected, 1);
         UNIT_TRUE(p->client.drained > 10);
         UNIT_TRUE(strncmp(p->server.peer, "app1:", 5) == 0 && !p->server.peer_is_local);
         sim_stop(p->b);
-        sim_run(p->sim, 3 * ENV_S);
+        sim_run(p->sim, SECONDS(3));
         UNIT_UINT(p->server.closed, 1);
         UNIT_INT(p->server.closed_code, E_CLOSED);
         pair_free(p);
@@ -330,16 +330,16 @@ static void local_sockets_tell_who_is_there(void)
     struct pair *p = pair_new(unit_seed(), "db1:3306");
     struct client local = {.sim = p->sim, .target = "/run/socket", .to_send = 1000};
     struct sim_host *c = sim_host_new(p->sim, "tool");
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     sim_start(c, &client_program, &local); /* this path is on another machine */
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     UNIT_INT(local.code, E_REFUSED);
     sim_stop(c);
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     sim_host_beside(c, p->a);
     sim_host_uid(c, 1000);
     sim_start(c, &client_program, &local);
-    UNIT_TRUE(sim_run_until(p->sim, all_echoed, &local, ENV_S));
+    UNIT_TRUE(sim_run_until(p->sim, all_echoed, &local, SECONDS(1)));
     UNIT_TRUE(p->server.peer_is_local);
     UNIT_UINT(p->server.peer_uid, 1000);
     UNIT_STR(p->server.peer, "unix:uid=1000");
@@ -354,7 +354,7 @@ static void nobody_there(void)
     } cases[] = {{"db1:1", E_REFUSED}, {"db2:3306", E_NOTFOUND}, {"localhost:3306", E_REFUSED}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct pair *p = pair_new(unit_seed(), cases[i].target);
-        sim_run(p->sim, ENV_S);
+        sim_run(p->sim, SECONDS(1));
         UNIT_UINT(p->client.connected, 0);
         UNIT_UINT(p->client.closed, 1);
         UNIT_INT(p->client.code, cases[i].code);
@@ -368,13 +368,13 @@ static void crash_of_the_server_is_heard(void)
     for (uint64_t seed = unit_seed(); seed < unit_seed() + 40; seed++) {
         enum sim_crash kind = seed % 2 ? SIM_KILL : SIM_POWER;
         struct pair *p = pair_new(seed, "db1");
-        sim_run(p->sim, 20 * ENV_MS);
+        sim_run(p->sim, MILLISECONDS(20));
         UNIT_UINT(p->client.connected, 1);
         sim_crash(p->a, kind);
-        sim_run(p->sim, 100 * ENV_MS);
+        sim_run(p->sim, MILLISECONDS(100));
         late += !p->client.closed;
         UNIT_TRUE(p->client.closed || kind == SIM_POWER);
-        sim_run(p->sim, 30 * ENV_S);
+        sim_run(p->sim, SECONDS(30));
         UNIT_UINT(p->client.closed, 1);
         UNIT_TRUE(p->client.got <= p->client.sent);
         UNIT_UINT(p->client.wrong, 0);
@@ -382,9 +382,9 @@ static void crash_of_the_server_is_heard(void)
         ends += p->client.code == E_CLOSED;
         sim_start(p->a, &server_program, &p->server);
         sim_stop(p->b);
-        sim_run(p->sim, 2 * ENV_S);
+        sim_run(p->sim, SECONDS(2));
         sim_start(p->b, &client_program, &p->client);
-        UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, 100 * ENV_S));
+        UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, SECONDS(100)));
         pair_free(p);
     }
     UNIT_TRUE(resets > 5 && ends > 5 && late > 3);
@@ -394,20 +394,20 @@ static void crash_of_the_server_is_heard(void)
 static void a_cut_holds_bytes_until_it_is_healed(void)
 {
     struct pair *p = pair_new(unit_seed(), "db1");
-    UNIT_TRUE(sim_run_until(p->sim, some_echoed, &p->client, ENV_S));
+    UNIT_TRUE(sim_run_until(p->sim, some_echoed, &p->client, SECONDS(1)));
     sim_cut(p->sim, p->b, p->a);
     sim_cut(p->sim, p->a, p->b);
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     uint64_t got = p->client.got;
     UNIT_TRUE(got < TOTAL);
-    sim_run(p->sim, 10 * ENV_S);
+    sim_run(p->sim, SECONDS(10));
     UNIT_UINT(p->client.got, got);
     UNIT_UINT(p->client.closed, 0);
     sim_heal_all(p->sim);
-    UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, 100 * ENV_S));
+    UNIT_TRUE(sim_run_until(p->sim, all_echoed, &p->client, SECONDS(100)));
     UNIT_UINT(p->client.wrong, 0);
     sim_reset(p->sim, p->a, p->b);
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     UNIT_UINT(p->client.closed, 1);
     UNIT_INT(p->client.code, E_RESET);
     UNIT_UINT(p->server.closed, 1);
@@ -418,9 +418,9 @@ static void connecting_into_a_cut_times_out(void)
 {
     struct pair *p = pair_new(unit_seed(), "db1");
     sim_cut(p->sim, p->a, p->b);
-    sim_run(p->sim, 30 * ENV_S);
+    sim_run(p->sim, SECONDS(30));
     UNIT_UINT(p->client.connected + p->client.closed, 0);
-    sim_run(p->sim, 60 * ENV_S);
+    sim_run(p->sim, SECONDS(60));
     UNIT_UINT(p->client.closed, 1);
     UNIT_INT(p->client.code, E_TIMEOUT);
     pair_free(p);
@@ -437,14 +437,14 @@ static uint64_t hash_of(uint64_t seed)
         noise[i] = mem_new(1 + (size_t)(((uintptr_t)&p >> 4) + i * 977) % 5000);
     }
     for (int i = 0; i < 6; i++) {
-        sim_run(p->sim, rng_between(sim_rng(p->sim), ENV_MS, 200 * ENV_MS));
+        sim_run(p->sim, rng_duration(sim_rng(p->sim), MILLISECONDS(1), MILLISECONDS(200)));
         sim_crash(p->a, rng_chance(sim_rng(p->sim), 50) ? SIM_KILL : SIM_POWER);
         sim_start(p->a, &server_program, &p->server);
         sim_stop(p->b);
-        sim_run(p->sim, 20 * ENV_MS);
+        sim_run(p->sim, MILLISECONDS(20));
         sim_start(p->b, &client_program, &p->client);
     }
-    sim_run(p->sim, ENV_S);
+    sim_run(p->sim, SECONDS(1));
     for (size_t i = 0; i < 8; i++) {
         mem_free(noise[i]);
     }

@@ -125,19 +125,21 @@ static void its_files_are_what_protocol_reads(void)
         struct gtid_set *seen = gtid_set_new(flavour);
         static const size_t sizes[] = {0,    1,    2,    100,   200,   300,
                                        8191, 8192, 8193, 65535, 70000, 1000000};
-        history_begin_file(h, 1790000000000000, true);
+        history_begin_file(h, wall_time_from_us(1790000000000000), true);
         for (size_t i = 0; i < 300; i++) {
             enum history_kind kind = i % 7 == 0    ? HISTORY_DDL
                                      : i % 11 == 0 ? HISTORY_COMMIT
                                                    : HISTORY_ROWS;
             size_t bytes = i < 50 ? i + 20 : sizes[i % 12] / (i % 5 ? 10 : 1);
             h->group = i % 3 ? i : 0;
-            UNIT_UINT(history_txn(h, kind, bytes, 1790000000000000 + i, i % 3 == 0), i);
+            UNIT_UINT(
+                history_txn(h, kind, bytes, wall_time_from_us(1790000000000000 + i), i % 3 == 0),
+                i);
             if (i % 40 == 39) {
                 if (i % 80 == 79) {
-                    history_stop(h, 1790000000000000);
+                    history_stop(h, wall_time_from_us(1790000000000000));
                 }
-                history_begin_file(h, 1790000000000000 + i, i % 80 == 79);
+                history_begin_file(h, wall_time_from_us(1790000000000000 + i), i % 80 == 79);
             }
         }
         UNIT_UINT(h->n_txns, 300);
@@ -160,7 +162,7 @@ static void crash_or_stop(struct world *w, struct sim_host *host, bool is_source
     case 1: sim_crash(host, SIM_POWER); break;
     default: sim_stop(host);
     }
-    sim_run(w->sim, rng_between(rng, 10 * ENV_MS, 500 * ENV_MS));
+    sim_run(w->sim, rng_duration(rng, MILLISECONDS(10), MILLISECONDS(500)));
     if (is_source) {
         source_sim_start(w->source);
     } else {
@@ -184,7 +186,7 @@ static uint64_t run(uint64_t seed, enum flavour flavour, bool by_position, bool 
     struct world *w = world_new(seed, &so, &ro);
     source_sim_load(w->source, 600);
     for (int i = 0; i < 6; i++) {
-        sim_run(w->sim, rng_between(sim_rng(w->sim), 1, 300 * ENV_MS));
+        sim_run(w->sim, rng_duration(sim_rng(w->sim), NANOSECONDS(1), MILLISECONDS(300)));
         if (i % 3 == 2) {
             sim_reset(w->sim, w->db, w->app);
         } else if (i % 2 || !semi_sync) {
@@ -193,7 +195,7 @@ static uint64_t run(uint64_t seed, enum flavour flavour, bool by_position, bool 
             crash_or_stop(w, i % 2 ? w->db : w->app, i % 2);
         }
     }
-    bool done = sim_run_until(w->sim, all_received, w, 300 * ENV_S);
+    bool done = sim_run_until(w->sim, all_received, w, SECONDS(300));
     UNIT_TRUE(done);
     UNIT_UINT(w->failures, 0);
     if (!done) {
@@ -240,7 +242,7 @@ static void without_an_ack_nothing_returns(void)
     struct replica_sim_options ro = replica_options(FLAVOUR_MYSQL); /* not semi-sync */
     struct world *w = world_new(unit_seed(), &so, &ro);
     source_sim_load(w->source, 100);
-    sim_run(w->sim, 60 * ENV_S);
+    sim_run(w->sim, SECONDS(60));
     UNIT_UINT(source_sim_acked(w->source), 0);
     /* each client waits for its first commit */
     UNIT_UINT(source_sim_history(w->source)->n_txns, so.clients);
@@ -262,7 +264,7 @@ static struct world *replicated(bool by_position, bool semi_sync)
     so.heads_tell = false;
     struct world *w = world_new(unit_seed(), &so, &ro);
     source_sim_load(w->source, 50);
-    UNIT_TRUE(sim_run_until(w->sim, all_received, w, 60 * ENV_S));
+    UNIT_TRUE(sim_run_until(w->sim, all_received, w, SECONDS(60)));
     UNIT_UINT(w->failures, 0);
     return w;
 }
@@ -273,10 +275,10 @@ static void lost_acknowledged_transactions_are_noticed(void)
 {
     struct world *w = replicated(true, true);
     sim_crash(w->app, SIM_KILL);
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     replica_sim_forget(w->replica, 1);
     replica_sim_start(w->replica);
-    sim_run(w->sim, 5 * ENV_S);
+    sim_run(w->sim, SECONDS(5));
     UNIT_TRUE(w->failures > 0 && strstr(w->failure, "lost: ") == w->failure);
     world_free(w);
 }
@@ -287,11 +289,11 @@ static void wrong_bytes_are_noticed(void)
     struct world *w = replicated(false, false);
     struct history *h = source_sim_history(w->source);
     sim_crash(w->app, SIM_KILL);
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     history_newest(h)->bytes.data[h->txns[h->n_txns - 1].end - 10] ^= 1;
     replica_sim_forget(w->replica, 1);
     replica_sim_start(w->replica);
-    sim_run(w->sim, 2 * ENV_S);
+    sim_run(w->sim, SECONDS(2));
     /* because of the checksum */
     UNIT_TRUE(w->failures > 0 && strstr(w->failure, "cannot be read") != nullptr);
     world_free(w);
@@ -311,16 +313,16 @@ static void gaps_and_duplicates_are_noticed(void)
         struct world *w = replicated(true, false);
         struct history *h = source_sim_history(w->source);
         sim_crash(w->app, SIM_KILL);
-        sim_run(w->sim, ENV_S);
+        sim_run(w->sim, SECONDS(1));
         replica_sim_forget(w->replica, 5);
         size_t i = replica_sim_received(w->replica) - 1;
         struct history_txn saved = h->txns[i];
         h->txns[i] = h->txns[duplicate ? i - 1 : i + 1]; /* the replica asks for this position */
         replica_sim_start(w->replica);
         w->dumps = replica_sim_dumps(w->replica);
-        UNIT_TRUE(sim_run_until(w->sim, has_asked, w, ENV_S));
+        UNIT_TRUE(sim_run_until(w->sim, has_asked, w, SECONDS(1)));
         h->txns[i] = saved;
-        sim_run(w->sim, ENV_S / 10);
+        sim_run(w->sim, MILLISECONDS(100));
         UNIT_TRUE(w->failures > 0);
         UNIT_TRUE(strstr(w->failure, duplicate ? "duplicate" : "gap") != nullptr);
         world_free(w);

@@ -35,7 +35,7 @@ struct world {
     struct test_env *envs; /* the root is the last one */
     struct timer *timers;
     uint64_t random;
-    uint64_t now;
+    struct duration now;
     uint64_t changes, written_behind;
     uint64_t calls, fail_at;
     int fail_with;
@@ -270,14 +270,15 @@ static int dir_list(struct env *env, const char *path, void (*entry)(void *, con
 
 /* ---- the rest of the table ---- */
 
-static uint64_t world_now(struct env *env)
+static struct instant world_now(struct env *env)
 {
-    return world_of(env)->now += ENV_MS;
+    world_of(env)->now = time_add(world_of(env)->now, MILLISECONDS(1));
+    return instant_from_ns(duration_ns(world_of(env)->now));
 }
 
-static uint64_t world_wall(struct env *env)
+static struct wall_time world_wall(struct env *env)
 {
-    return world_now(env) / 1000;
+    return wall_time_from_us(instant_ns(world_now(env)) / 1000);
 }
 
 static void world_random(struct env *env, void *data, size_t n)
@@ -318,7 +319,7 @@ static void timer_open(struct env_timer *timer)
     timer->impl = t;
 }
 
-static void timer_start(struct env_timer *timer, uint64_t)
+static void timer_start(struct env_timer *timer, struct duration)
 {
     ((struct timer *)timer->impl)->runs = true;
 }

@@ -81,7 +81,7 @@ static void go_on(struct env_timer *pause)
     } else if (rv == 0) {
         store_checkpoint(life->telling.store, life->telling.index, told, life);
     } else {
-        env_timer_start(&life->pause, ENV_MS / 20);
+        env_timer_start(&life->pause, MICROSECONDS(50));
     }
 }
 
@@ -97,7 +97,7 @@ static void opened(struct life *life)
     if (rig->ending == POWER_WHEN_OPEN) {
         sim_crash(rig->host, SIM_POWER);
     } else {
-        env_timer_start(&life->pause, 0);
+        env_timer_start(&life->pause, DURATION_ZERO);
     }
 }
 
@@ -180,8 +180,8 @@ static bool live(struct rig *rig, enum ending ending)
     rig->finished = false;
     rig->ending = ending;
     sim_start(rig->host, &program, rig);
-    bool ended = sim_run_until(rig->sim, is_gone, rig, 3600 * ENV_S);
-    sim_run(rig->sim, ENV_S); /* time for the ghosts to end */
+    bool ended = sim_run_until(rig->sim, is_gone, rig, SECONDS(3600));
+    sim_run(rig->sim, SECONDS(1)); /* time for the ghosts to end */
     if (*sim_last_words(rig->host)) {
         fprintf(stderr, "%s: %s\n", rig->story->name, sim_last_words(rig->host));
         return false;

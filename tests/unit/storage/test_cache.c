@@ -54,12 +54,12 @@ static void make_history(enum flavour flavour)
     w.history = history_new(flavour, 7, unit_seed());
     for (size_t file = 0; file < FILES; file++) {
         size_t size = file == 2 ? 10 << 20 : file == 4 ? 0 : file % 2 ? 1200 << 10 : 20 << 10;
-        history_begin_file(w.history, (START_S + w.history->n_txns) * UINT64_C(1000000), file == 0);
+        history_begin_file(w.history, wall_time_from_s(START_S + w.history->n_txns), file == 0);
         while (history_newest(w.history)->bytes.len < size) {
             size_t bytes = w.history->n_txns == 400 ? 3 << 20
                                                     : (size_t)rng_between(&w.rng, 50, 9000);
             history_txn(w.history, HISTORY_ROWS, bytes,
-                        (START_S + w.history->n_txns) * UINT64_C(1000000), true);
+                        wall_time_from_s(START_S + w.history->n_txns), true);
         }
     }
 }

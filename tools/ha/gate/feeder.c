@@ -146,7 +146,7 @@ static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refus
                              .ssl_ca = certificates,
                              .ignores_dates = true,
                              .connect_ms = CONNECT_MS,
-                             .answer_ms = FEED_SILENCE_MS};
+                             .answer_ms = duration_ms(FEED_SILENCE)};
     int rv = host_password_log_in(&passwords, &opts, conn, refused, em);
     double began = clock_seconds();
     if (rv && opts.ip && began >= t->lookup_at) { /* the name may have moved */

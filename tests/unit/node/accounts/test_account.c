@@ -209,7 +209,7 @@ static void accounts_are_encrypted(void)
     UNIT_TRUE(c.in);
     client_close(&c);
     snprintf(addr.host, sizeof addr.host, "%s", node.config.socket);
-    uint64_t from = env_now(env);
+    struct instant from = env_now(env);
     for (size_t i = 0; i < 10; i++) {
         client_connect(&many[i], &opts, &addr);
     }
@@ -221,7 +221,7 @@ static void accounts_are_encrypted(void)
         WAIT_FOR(many[i].refused);
         client_close(&many[i]);
     }
-    UNIT_TRUE(env_now(env) - from >= 9 * 20 * ENV_MS);
+    UNIT_TRUE(time_ge(env_since(env, from), MILLISECONDS(9 * 20)));
     node_end();
 }
 

@@ -226,7 +226,7 @@ static void one_more_applied(struct env_timer *timer)
 {
     struct node_run *run = CONTAINER_OF(timer, struct node_run, busy);
     on_applied(run, nullptr);
-    env_timer_start(timer, ENV_MS / 2);
+    env_timer_start(timer, MICROSECONDS(500));
 }
 
 static const struct cluster_handler handler = {.leading = on_leading, .applied = on_applied};
@@ -281,7 +281,7 @@ static void node_run_start(struct sim_process *process, struct env *env, void *a
     sim_process_set(process, run);
     env_timer_open(env, &run->busy, one_more_applied);
     if (run->script->busy) {
-        env_timer_start(&run->busy, 0);
+        env_timer_start(&run->busy, DURATION_ZERO);
     }
     if (run->script->early) {
         run->started = true;
@@ -360,7 +360,7 @@ void control_script_run(struct sim_host *host, struct control_script *script)
     script->gone = false;
     script->answered = 0;
     sim_start(host, &program, script);
-    UNIT_TRUE(sim_run_until(sim_host_sim(host), is_gone, script, 100 * ENV_S));
+    UNIT_TRUE(sim_run_until(sim_host_sim(host), is_gone, script, SECONDS(100)));
     UNIT_UINT(script->answered, script->n);
 }
 

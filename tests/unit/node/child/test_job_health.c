@@ -3,9 +3,9 @@
 
 #include "tests/unit/unit.h"
 
-static uint64_t now = 1000 * ENV_S;
+static struct instant now = {1000000000000};
 
-static uint64_t read_clock(struct env *)
+static struct instant read_clock(struct env *)
 {
     return now;
 }
@@ -18,11 +18,11 @@ static uint64_t fail_after(struct job_health *h, enum job_kind kind, uint64_t ms
 {
     UNIT_TRUE(job_is_due(h, kind, 0, true));
     job_began(h, kind, 0);
-    now += ms * ENV_MS;
-    uint64_t pause = job_failed(h, kind, 0, "no room");
+    now = time_add(now, MILLISECONDS(ms));
+    struct duration pause = job_failed(h, kind, 0, "no room");
     UNIT_TRUE(!job_is_due(h, kind, 0, true));
-    now += pause;
-    return pause / ENV_MS;
+    now = time_add(now, pause);
+    return duration_ms(pause);
 }
 
 static bool is_reported(const struct job_health *h, enum job_kind kind)
@@ -36,10 +36,10 @@ static void every_job_that_keeps_failing_is_reported_with_its_error(void)
     for (enum job_kind kind = 0; kind < JOB_KINDS; kind++) {
         struct job_health *h = job_health_new(&loop);
         struct job_trouble trouble;
-        uint64_t began = now;
+        struct instant began = now;
         fail_after(h, kind, 10);
         UNIT_TRUE(!is_reported(h, kind));
-        while (now - began < 20 * ENV_S) {
+        while (time_lt(time_diff(now, began), SECONDS(20))) {
             fail_after(h, kind, 10);
         }
         UNIT_REQUIRE(job_find_trouble(h, kind, &trouble));
@@ -83,11 +83,11 @@ static void a_program_that_always_crashes_after_a_minute_is_reported(void)
     fail_after(h, JOB_KIND_ARCHIVE_PUSH, 60000);
     fail_after(h, JOB_KIND_ARCHIVE_PUSH, 60000);
     job_began(h, JOB_KIND_ARCHIVE_PUSH, 0);
-    now += 100 * ENV_S;
+    now = time_add(now, SECONDS(100));
     UNIT_TRUE(is_reported(h, JOB_KIND_ARCHIVE_PUSH));
-    now += 100 * ENV_S;
+    now = time_add(now, SECONDS(100));
     UNIT_TRUE(!is_reported(h, JOB_KIND_ARCHIVE_PUSH));
-    UNIT_UINT(job_failed(h, JOB_KIND_ARCHIVE_PUSH, 0, "killed"), 250 * ENV_MS);
+    UNIT_TIME(job_failed(h, JOB_KIND_ARCHIVE_PUSH, 0, "killed"), MILLISECONDS(250));
     UNIT_TRUE(!is_reported(h, JOB_KIND_ARCHIVE_PUSH));
     job_health_free(h);
 }
@@ -96,9 +96,9 @@ static void a_check_that_hangs_is_reported(void)
 {
     struct job_health *h = job_health_new(&loop);
     job_began(h, JOB_KIND_CHECK, 0);
-    now += 599 * ENV_S;
+    now = time_add(now, SECONDS(599));
     UNIT_TRUE(!is_reported(h, JOB_KIND_CHECK));
-    now += ENV_S;
+    now = time_add(now, SECONDS(1));
     UNIT_TRUE(is_reported(h, JOB_KIND_CHECK));
     job_health_free(h);
 }

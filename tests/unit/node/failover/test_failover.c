@@ -42,9 +42,9 @@ static void ask_node(size_t node, const char *statement, const char *wanted)
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, w.node_hosts[node]);
     admin_sim_start(w.mover);
-    UNIT_TRUE(world_until(&w, is_answered, 8 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_answered, SECONDS(8)));
     sim_crash(w.tool2, SIM_KILL);
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
     UNIT_STR(strstr(answer, wanted) ? wanted : answer, wanted);
 }
 
@@ -88,7 +88,7 @@ static void see_candidate(void)
     for (size_t i = 0; i < 3; i++) {
         ask_node(i, "REPORT REPLICA 2 'replicating' LAG 0", "OK");
     }
-    world_run(&w, 1600 * ENV_MS);
+    world_run(&w, MILLISECONDS(1600));
 }
 
 static void status_says(const char *wanted)
@@ -113,7 +113,7 @@ static void begin(void)
     }
     admin_sim_start(w.admin);
     source_sim_load(w.source, 10);
-    world_run(&w, 20 * ENV_S);
+    world_run(&w, SECONDS(20));
     ask("ALTER FAILOVER ACCOUNT '" SOURCE_SIM_USER "' IDENTIFIED BY '" SOURCE_SIM_PASSWORD "'",
         "OK");
     ask("SET GLOBAL holdfast_failover = auto", "needs managed mode");
@@ -122,7 +122,7 @@ static void begin(void)
     ask("ALTER SERVER 2 GATE ON", "OK");
     tell_of_source("GATE ON", "OK");
     ask("SET GLOBAL holdfast_failover = auto", "OK");
-    world_run(&w, 2 * ENV_S);
+    world_run(&w, SECONDS(2));
     status_says("no majority of the nodes has just reached it");
     see_candidate();
     status_says("ready");
@@ -153,8 +153,8 @@ static void a_master_that_is_gone_is_replaced_after_four_seconds(void)
         for (size_t i = 0; is_cut && i < 3; i++) {
             cut(w.node_hosts[i], w.db);
         }
-        UNIT_TRUE(!world_until(&w, is_due, 3400 * ENV_MS));
-        UNIT_TRUE(world_until(&w, is_due, 800 * ENV_MS));
+        UNIT_TRUE(!world_until(&w, is_due, MILLISECONDS(3400)));
+        UNIT_TRUE(world_until(&w, is_due, MILLISECONDS(800)));
         UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
         failover_job_ended(leaders_failover(), LANE_SOURCE, false, "there is no candidate");
         status_says("not possible: there is no candidate");
@@ -170,7 +170,7 @@ static void errors_and_unknown_names_cause_no_failover(void)
         master->greets_with_error = errors[i];
         sim_hide_name(w.db, !errors[i]);
         end_connections_to_master();
-        UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
+        UNIT_TRUE(!world_until(&w, is_due, SECONDS(60)));
     }
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "no longer due");
     world_free(&w);
@@ -182,7 +182,7 @@ static void a_master_that_one_node_reaches_is_not_replaced(void)
     size_t leader = world_leader(&w)->number;
     cut(w.node_hosts[leader], w.db);
     cut(w.node_hosts[(leader + 1) % 3], w.db);
-    UNIT_TRUE(!world_until(&w, is_due, 60 * ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, SECONDS(60)));
     UNIT_UINT(world_leader(&w)->number, (leader + 2) % 3);
     world_free(&w);
 }
@@ -191,10 +191,10 @@ static void a_new_leader_goes_on_counting(void)
 {
     begin();
     sim_crash(w.db, SIM_POWER);
-    world_run(&w, 3 * ENV_S);
+    world_run(&w, SECONDS(3));
     sim_crash(world_leader(&w)->host, SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 400 * ENV_MS));
-    UNIT_TRUE(world_until(&w, is_due, ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, MILLISECONDS(400)));
+    UNIT_TRUE(world_until(&w, is_due, SECONDS(1)));
     world_free(&w);
 }
 
@@ -204,10 +204,10 @@ static void a_new_leader_does_not_count_what_the_old_one_has_heard(void)
     size_t leader = world_leader(&w)->number;
     cut(w.node_hosts[(leader + 1) % 3], w.db);
     cut(w.node_hosts[(leader + 2) % 3], w.db);
-    world_run(&w, 20 * ENV_S);
+    world_run(&w, SECONDS(20));
     sim_crash(w.node_hosts[leader], SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 2400 * ENV_MS));
-    UNIT_TRUE(world_until(&w, is_due, 2 * ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, MILLISECONDS(2400)));
+    UNIT_TRUE(world_until(&w, is_due, SECONDS(2)));
     world_free(&w);
 }
 
@@ -217,9 +217,9 @@ static void a_master_that_could_commit_alone_is_not_replaced(void)
         begin();
         master->no_semi_sync = off;
         master->timeout_ms = off ? master->timeout_ms : "60000";
-        world_run(&w, 65 * ENV_S);
+        world_run(&w, SECONDS(65));
         sim_crash(w.db, SIM_KILL);
-        UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+        UNIT_TRUE(!world_until(&w, is_due, SECONDS(20)));
         status_says(off ? "was not protected" : "two sources could commit");
         world_free(&w);
     }
@@ -235,7 +235,7 @@ static void a_source_with_the_gate_is_replaced_as_soon_as_its_process_ends(void)
         } else {
             end_connections_to_master(); /* as KILL does */
         }
-        UNIT_INT(world_until(&w, is_due, how ? 2 * ENV_S : 200 * ENV_MS), how == 0);
+        UNIT_INT(world_until(&w, is_due, how ? SECONDS(2) : MILLISECONDS(200)), how == 0);
         world_free(&w);
     }
 }
@@ -244,19 +244,19 @@ static void a_crashed_source_is_replaced_first_or_waited_for(void)
 {
     begin();
     sim_crash(w.db, SIM_KILL);
-    UNIT_TRUE(world_until(&w, is_due, ENV_S));
+    UNIT_TRUE(world_until(&w, is_due, SECONDS(1)));
     tell_of_source("STARTS AFTER CRASH", "ask again");
-    world_run(&w, 3 * ENV_S); /* no candidate has caught up in time */
+    world_run(&w, SECONDS(3)); /* no candidate has caught up in time */
     tell_of_source("STARTS AFTER CRASH", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "no longer due");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN promote 'db2' 2", "is starting");
     status_says("waiting: the source is starting");
     for (int s = 0; s < 110; s += 10) {
-        UNIT_TRUE(!world_until(&w, is_due, 10 * ENV_S));
+        UNIT_TRUE(!world_until(&w, is_due, SECONDS(10)));
         failover_hear_guard(leaders_failover());
     }
     tell_of_source("STARTS AFTER CRASH", "OK"); /* a second crash does not extend the wait */
-    UNIT_TRUE(world_until(&w, is_due, 11 * ENV_S));
+    UNIT_TRUE(world_until(&w, is_due, SECONDS(11)));
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN auto 'db2' 2", "OK");
     tell_of_source("STARTS AFTER CRASH", "ask again");
     world_free(&w);
@@ -267,7 +267,7 @@ static void a_silent_guard_or_a_crash_loop_ends_the_wait(void)
     begin();
     tell_of_source("STARTS AFTER CRASH", "OK");
     UNIT_TRUE(failover_awaits_recovery(leaders_failover()));
-    world_run(&w, 16 * ENV_S);
+    world_run(&w, SECONDS(16));
     UNIT_TRUE(!failover_awaits_recovery(leaders_failover()));
     for (int restarts = 1; restarts <= 2; restarts++) {
         tell_of_source("STARTS AFTER CRASH", "OK");
@@ -305,10 +305,10 @@ static void stored_conditions_decide_whether_a_failover_is_ready(void)
     ask("ALTER SERVER 3 SET address = 'db3:3306'", "OK");
     ask("ALTER SERVER 3 CONDITION 'semi_sync_replica' FOUND 'text' 'it acknowledges' ''", "OK");
     sim_crash(w.db, SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, SECONDS(20)));
     status_says("two sources could commit, because of db3:3306");
     ask("ALTER SERVER 3 SET address = ''", "OK");
-    UNIT_TRUE(world_until(&w, is_due, ENV_S)); /* the backup may be over, so it is tried */
+    UNIT_TRUE(world_until(&w, is_due, SECONDS(1))); /* the backup may be over, so it is tried */
     world_free(&w);
 }
 
@@ -318,12 +318,12 @@ static void a_source_that_dies_during_a_switchover_is_replaced(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 BEGIN switch 'db2' 2", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
     sim_crash(w.db, SIM_KILL);
-    UNIT_TRUE(!world_until(&w, is_due, 20 * ENV_S));
+    UNIT_TRUE(!world_until(&w, is_due, SECONDS(20)));
     UNIT_INT(take_job(LANE_SOURCE), JOB_RESUME);
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undoing", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 ABANDON", "OK");
     failover_job_ended(leaders_failover(), LANE_SOURCE, false, "the old source is dead");
-    world_run(&w, 600 * ENV_MS);
+    world_run(&w, MILLISECONDS(600));
     UNIT_INT(take_job(LANE_SOURCE), JOB_FAILOVER);
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 BEGIN auto 'db2' 2", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 2 STEP closed", "OK");
@@ -341,7 +341,7 @@ static unsigned count_rejoins(unsigned seconds, bool ok, const char *sighting)
     for (unsigned i = 0; i < seconds; i++) {
         bool runs = take_job(LANE_REJOIN) == JOB_REJOIN;
         ask(sighting, "OK");
-        world_run(&w, ENV_S);
+        world_run(&w, SECONDS(1));
         if (runs) {
             failover_job_ended(leaders_failover(), LANE_REJOIN, ok, "result too large");
             n++;
@@ -381,14 +381,14 @@ static void only_one_runner_takes_the_steps_in_their_order(void)
     ask("START REPLICA", "is being changed");
     tell_of_source("CUT 'x' TABLES ''", "no other server has become the source");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "still working");
-    world_run(&w, 6 * ENV_S);
+    world_run(&w, SECONDS(6));
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 TAKE", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "has taken this change over");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP following", "OK");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP final", "does not follow the new source");
     ask("ALTER SOURCE CHANGE 1 RUNNER 2 STEP undoing", "OK");
     ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3 FORCE", "still working");
-    world_run(&w, 6 * ENV_S);
+    world_run(&w, SECONDS(6));
     ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3", "the source db1:3306 answers");
     ask("ALTER SOURCE CHANGE 2 RUNNER 3 BEGIN promote 'db3' 3 FORCE", "OK");
     UNIT_TRUE(source_change_newest(cluster_state(world_leader(&w)->cluster))->stops_old);
@@ -403,10 +403,10 @@ static void the_old_master_is_not_asked_for_a_dump(void)
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP closed", "OK");
     uint64_t dumps = source_sim_dumps(w.source);
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP following", "OK");
-    world_run(&w, 10 * ENV_S);
+    world_run(&w, SECONDS(10));
     UNIT_UINT(source_sim_dumps(w.source), dumps);
     ask("ALTER SOURCE CHANGE 1 RUNNER 1 STEP undoing", "OK");
-    world_run(&w, 10 * ENV_S);
+    world_run(&w, SECONDS(10));
     UNIT_TRUE(source_sim_dumps(w.source) > dumps);
     world_free(&w);
 }
@@ -453,7 +453,7 @@ static void acknowledge_too_much(void *leader)
     link->batch.complete = true;
     buf_u8(&link->batch.bytes, 0);
     source_stream_flush(link);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
 }
 
 static void no_ack_goes_beyond_what_is_committed(void)
@@ -470,7 +470,7 @@ static void no_ack_goes_beyond_what_is_committed(void)
  * shutdown. ~: the last bytes are missing. */
 static void tail_is(enum flavour flavour, const char *script, const char *wanted)
 {
-    const uint64_t wall = UINT64_C(1790000000000000);
+    const struct wall_time wall = wall_time_from_us(UINT64_C(1790000000000000));
     struct history *h = history_new(flavour, 1, 1);
     struct errmsg em;
     struct tail tail;

@@ -425,7 +425,7 @@ static enum loss_step sample(struct loss *loss, bool on, uint64_t yes, uint64_t 
     struct loss_sample sample = {
         .counters = {.known = true, .on = on, .clients = 1, .yes_tx = yes, .no_tx = no},
         .streaming = streaming,
-        .streaming_s = s,
+        .streaming_for = SECONDS(s),
         .open = open,
         .caught_up = caught_up};
     return loss_take(loss, &sample);
@@ -458,10 +458,11 @@ static void status_off_is_a_window_too(void)
     struct loss l = {};
     UNIT_INT(sample(&l, true, 1, 0, true, 1, false, false), LOSS_NONE);
     /* we have only just connected */
-    UNIT_INT(sample(&l, false, 1, 0, true, LOSS_GRACE_S - 1, false, false), LOSS_NONE);
+    UNIT_INT(sample(&l, false, 1, 0, true, (int)duration_s(LOSS_GRACE) - 1, false, false),
+             LOSS_NONE);
     /* we are not connected; the verdict reports that */
     UNIT_INT(sample(&l, false, 1, 0, false, 100, false, false), LOSS_NONE);
-    UNIT_INT(sample(&l, false, 1, 0, true, LOSS_GRACE_S, false, false), LOSS_BEGIN);
+    UNIT_INT(sample(&l, false, 1, 0, true, duration_s(LOSS_GRACE), false, false), LOSS_BEGIN);
     UNIT_UINT(l.lost, 0);
 }
 
@@ -470,7 +471,7 @@ static void a_source_that_should_be_protected_is_watched_at_once(void)
 {
     struct loss loss = {};
     struct loss_sample s = {
-        .counters = {.known = true}, .streaming = true, .streaming_s = LOSS_GRACE_S};
+        .counters = {.known = true}, .streaming = true, .streaming_for = LOSS_GRACE};
     UNIT_INT(loss_take(&loss, &s), LOSS_NONE);
     s.expected = s.read_only = true;
     UNIT_INT(loss_take(&loss, &s), LOSS_NONE);
@@ -533,10 +534,10 @@ static void a_lapse_is_a_window_if_the_proof_is_overdue(void)
     struct loss l = {};
     struct loss_sample s = {.counters = {.known = true},
                             .streaming = true,
-                            .streaming_s = LOSS_GRACE_S,
+                            .streaming_for = LOSS_GRACE,
                             .expected = true,
                             .awaits_proof = true};
-    for (int i = 0; i < BARRIER_PROOF_S; i++) {
+    for (int i = 0; i < (int)duration_s(BARRIER_PROOF_TIME); i++) {
         UNIT_INT(loss_take(&l, &s), LOSS_UNDECIDED);
         s.counters.on = true; /* only the first sample has shown the lapse */
     }
@@ -660,10 +661,10 @@ static void the_verdict_says_why(void)
     report.counters.on = true;
     checks.results[0].state = GRADE_WARN;
     UNIT_TRUE(verdict(&facts, reason, sizeof reason));
-    report.unseen_s = 10;
+    report.unseen_for = SECONDS(10);
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "the source's settings can no longer be checked");
-    report.unseen_s = 0;
+    report.unseen_for = DURATION_ZERO;
     checks.results[0].state = GRADE_UNKNOWN;
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(advice_for(&facts, PROBLEM_settings_unchecked), "");
@@ -682,16 +683,16 @@ static void the_verdict_says_why(void)
     link.semi_sync = false;
     link.catching_up = true;
     link.behind = 123;
-    report.catch_up_s = 4;
+    report.catch_up_time = SECONDS(4);
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(reason, "catching up: the lag is 123 bytes, about 4 s");
-    report.hanging_s = 12;
+    report.hanging_for = SECONDS(12);
     UNIT_TRUE(!verdict(&facts, reason, sizeof reason));
     UNIT_STR(
         reason,
         "catching up: the lag is 123 bytes, about 4 s; commits on db1:3306 have been waiting for 12 s, and no semi-sync replica acknowledges them");
     UNIT_STR(advice_for(&facts, PROBLEM_commits_waiting), "holdfast source release --db-user USER");
-    report.hanging_s = 0;
+    report.hanging_for = DURATION_ZERO;
     UNIT_TRUE(!advice_for(&facts, PROBLEM_commits_waiting));
     link.catching_up = false;
     /* semi-sync was switched on after the link had connected: commits wait, but we have not
@@ -872,7 +873,7 @@ static void client_run_answer(void *owner, int status, const struct result *r)
             client_free(&t->client);
             return;
         }
-        client_query(t->client, "SELECT @@nosuch", 2 * ENV_S, client_run_answer);
+        client_query(t->client, "SELECT @@nosuch", SECONDS(2), client_run_answer);
     } else {
         UNIT_INT(status, E_PEER);
         UNIT_UINT(r->code, 1193);
@@ -886,7 +887,7 @@ static void client_run_ready(void *owner)
     t->readies++;
     UNIT_TRUE(client_idle(t->client));
     UNIT_STR(client_server(t->client)->version, "9.7.4");
-    client_query(t->client, "DO 1", 2 * ENV_S, client_run_answer);
+    client_query(t->client, "DO 1", SECONDS(2), client_run_answer);
 }
 
 static void client_run_failed(void *owner, uint16_t code, const char *why)
@@ -932,15 +933,15 @@ static void run_client(struct client_run *t, bool with_server)
     account_secret_set(&t->secret, "geheim", 6);
     if (with_server) {
         sim_start(db, &server_program, t);
-        sim_run(sim, ENV_S);
+        sim_run(sim, SECONDS(1));
     }
     sim_start(node, &client_program, t);
-    sim_run(sim, 30 * ENV_S);
+    sim_run(sim, SECONDS(30));
     sim_stop(node);
-    sim_run(sim, ENV_S);
+    sim_run(sim, SECONDS(1));
     if (with_server) {
         sim_stop(db);
-        sim_run(sim, ENV_S);
+        sim_run(sim, SECONDS(1));
     }
     sim_free(sim);
 }
@@ -1026,10 +1027,10 @@ static void only_what_nobody_else_has_is_errant(void)
 
 /* ---- how far a replica is behind ---- */
 
-static uint64_t clock_now;
+static struct instant clock_now;
 static struct env_timer *second;
 
-static uint64_t tell_now(struct env *)
+static struct instant tell_now(struct env *)
 {
     return clock_now;
 }
@@ -1039,7 +1040,7 @@ static void keep_timer(struct env_timer *timer)
     second = timer;
 }
 
-static void start_timer(struct env_timer *, uint64_t)
+static void start_timer(struct env_timer *, struct duration)
 {
 }
 
@@ -1059,7 +1060,7 @@ static void a_replica_can_be_days_behind(void)
     cluster.state->file = (struct state_file){.era = 1, .name = "bin.000001"};
     struct lag *lag = lag_new(&env, &cluster);
     for (int i = 0; i < DAYS_S; i++) {
-        clock_now += ENV_S;
+        clock_now = time_add(clock_now, SECONDS(1));
         cluster.state->boundary += 100;
         second->fired(second);
     }

@@ -42,7 +42,8 @@ static struct story healthy(void)
     return s;
 }
 
-#define QUIET(...) ((struct source_activity){.is_sampled = true, .quiet_s = 9, __VA_ARGS__})
+#define QUIET(...) \
+    ((struct source_activity){.is_sampled = true, .quiet_for = SECONDS(9), __VA_ARGS__})
 #define COMMITS(...) ((struct source_activity){.is_sampled = true, __VA_ARGS__})
 #define SAYS(story, state_, code_) \
     (UNIT_STR(WRITES_STATE_NAMES[(story).verdict.state], state_), \
@@ -61,16 +62,17 @@ static void each_cause_is_named_in_time_and_ends(void)
         {QUIET(.sessions.global_waiters = 1), "down", "global_lock"},
         {COMMITS(.is_full = true), "down", "connections"},
         {COMMITS(.sessions.table_waiters = 1), "slow", "table_lock"},
-        {COMMITS(.redo_s = 3, .running = 99), "slow", "disk"},
-        {COMMITS(.binlog_s = 2), "slow", "unexplained"},
-        {COMMITS(.probe_s = 7), "down", "unexplained"},
-        {COMMITS(.probe_s = 2, .running = 99), "slow", "overload"},
-        {{.answer_s = 60}, "slow", "unexplained"},
-        {QUIET(.ack_s = 7), "down", "cluster"},
-        {QUIET(.ack_s = 3, .sends_large = true), "slow", "large_transaction"},
-        {QUIET(.sessions = {.commit_s = 2, .statement_s = 60}), "slow", "large_transaction"},
+        {COMMITS(.redo_time = SECONDS(3), .running = 99), "slow", "disk"},
+        {COMMITS(.binlog_time = SECONDS(2)), "slow", "unexplained"},
+        {COMMITS(.probe_time = SECONDS(7)), "down", "unexplained"},
+        {COMMITS(.probe_time = SECONDS(2), .running = 99), "slow", "overload"},
+        {{.answer_time = SECONDS(60)}, "slow", "unexplained"},
+        {QUIET(.ack_time = SECONDS(7)), "down", "cluster"},
+        {QUIET(.ack_time = SECONDS(3), .sends_large = true), "slow", "large_transaction"},
+        {QUIET(.sessions = {.commit_time = SECONDS(2), .statement_time = SECONDS(60)}), "slow",
+         "large_transaction"},
         {COMMITS(.new_commits = 2,
-                 .sessions = {.commit_s = 7, .old_committers = 2, .committers = 4}),
+                 .sessions = {.commit_time = SECONDS(7), .old_committers = 2, .committers = 4}),
          "down", "unexplained"},
         {QUIET(.new_writes = 1, .is_unlocked = true), "unknown", "hidden"},
         {QUIET(.sessions = {.sees_others = true, .old_writers = 1}, .is_unlocked = true), "unknown",
@@ -99,7 +101,9 @@ static void short_pauses_are_not_reported(void)
 {
     struct story s = healthy();
     for (int i = 0; i < 10; i++) {
-        pass(&s, 2, QUIET(.is_locked = true, .is_read_only = true, .is_full = true, .probe_s = 2));
+        pass(&s, 2,
+             QUIET(.is_locked = true, .is_read_only = true, .is_full = true,
+                   .probe_time = SECONDS(2)));
         pass(&s, 6, BUSY);
     }
     for (int i = 0; i < 10; i++) {
@@ -113,10 +117,10 @@ static void what_stops_only_some_statements_is_no_outage(void)
 {
     struct story s = healthy();
     pass(&s, 60, COMMITS(.sessions.global_waiters = 5));
-    pass(&s, 60, COMMITS(.sessions = {.commit_s = 30, .old_committers = 1}));
+    pass(&s, 60, COMMITS(.sessions = {.commit_time = SECONDS(30), .old_committers = 1}));
     pass(&s, 60,
          COMMITS(.new_commits = 900,
-                 .sessions = {.commit_s = 30, .old_committers = 2, .committers = 2}));
+                 .sessions = {.commit_time = SECONDS(30), .old_committers = 2, .committers = 2}));
     pass(&s, 60, QUIET(.is_unlocked = true));
     UNIT_TRUE(s.changes == 0);
 }
@@ -125,17 +129,17 @@ static void a_disk_with_slow_syncs_does_not_flap(void)
 {
     struct story s = healthy();
     for (int i = 0; i < 20; i++) {
-        pass(&s, 1, COMMITS(.redo_s = 0)); /* a group is logged */
+        pass(&s, 1, COMMITS(.redo_time = DURATION_ZERO)); /* a group is logged */
         pass(&s, 2, QUIET(.is_unlocked = true));
-        pass(&s, 1, QUIET(.is_unlocked = true, .redo_s = 2));
+        pass(&s, 1, QUIET(.is_unlocked = true, .redo_time = SECONDS(2)));
     }
     SAYS(s, "slow", "disk");
     UNIT_TRUE(s.changes == 1);
 
     s.facts.outage_reason = "why";
     for (int i = 0; i < 20; i++) {
-        s.facts.outage_s = i % 4 ? 0 : 3;
-        pass(&s, 1, QUIET(.is_unlocked = true, .redo_s = 2));
+        s.facts.outage_time = i % 4 ? DURATION_ZERO : SECONDS(3);
+        pass(&s, 1, QUIET(.is_unlocked = true, .redo_time = SECONDS(2)));
         UNIT_TRUE(s.verdict.state == WRITES_DOWN);
     }
 }
@@ -154,8 +158,9 @@ static void waiters_that_come_and_go_do_not_flap(void)
 static void a_long_rollback_holds_up_nobody(void)
 {
     struct story s = healthy();
-    pass(&s, 10, COMMITS(.quiet_s = 2, .sessions.commit_s = 20));
-    pass(&s, 10, COMMITS(.quiet_s = 2, .probes = true, .sessions.commit_s = 3));
+    pass(&s, 10, COMMITS(.quiet_for = SECONDS(2), .sessions.commit_time = SECONDS(20)));
+    pass(&s, 10,
+         COMMITS(.quiet_for = SECONDS(2), .probes = true, .sessions.commit_time = SECONDS(3)));
     UNIT_UINT(s.changes, 0);
 }
 
@@ -187,17 +192,17 @@ static void a_switchover_is_an_outage_only_if_it_lasts(void)
     struct story s = healthy();
     s.facts.is_changing = s.facts.is_routine = true;
     s.facts.outage_reason = "why";
-    s.facts.outage_s = 7;
+    s.facts.outage_time = SECONDS(7);
     pass(&s, 7, QUIET(.is_locked = true, .is_read_only = true));
     SAYS(s, "unknown", "changing");
-    s.facts.outage_s = 8;
+    s.facts.outage_time = SECONDS(8);
     pass(&s, 1, BUSY);
     SAYS(s, "down", "outage");
     UNIT_STR(s.verdict.reason, "why");
 
     /* The link reconnects during an outage. */
     s.facts.is_changing = s.facts.is_routine = false;
-    s.facts.outage_s = 3;
+    s.facts.outage_time = SECONDS(3);
     pass(&s, 1, BUSY);
     s.facts.is_routine = true;
     pass(&s, 1, BUSY);
@@ -210,7 +215,7 @@ static void without_a_leader_commits_wait_unless_they_need_none(void)
     s.facts.is_leader = s.facts.has_leader = false;
     pass(&s, 1, BUSY);
     SAYS(s, "unknown", "changing");
-    s.facts.leaderless_s = 8;
+    s.facts.leaderless_for = SECONDS(8);
     pass(&s, 1, BUSY);
     SAYS(s, "down", "no_leader");
     s.facts.needs_acks = false;
@@ -285,12 +290,12 @@ static void the_holder_of_a_lock_is_a_steady_guess_unless_the_server_names_it(vo
         {4, "app", "Query", 1, "Waiting for global read lock", "/* x */ insert into t values (1)"},
         {5, "dba", "Query", 5, "Waiting for backup lock", "ALTER TABLE t FORCE"}};
     struct process_summary s = {};
-    SUMMARIZE(&s, rows, .locked_s = 4);
+    SUMMARIZE(&s, rows, .locked_for = SECONDS(4));
     UNIT_TRUE(s.global_waiters == 1 && s.holder.id == 2 && s.holder.is_guess);
     rows[1].seconds = 0;
-    SUMMARIZE(&s, rows, .locked_s = 1);
+    SUMMARIZE(&s, rows, .locked_for = SECONDS(1));
     UNIT_STR(s.holder.user, "backup");
-    SUMMARIZE(&s, rows, .locked_s = 4, .holder_id = 1);
+    SUMMARIZE(&s, rows, .locked_for = SECONDS(4), .holder_id = 1);
     UNIT_TRUE(s.holder.id == 1 && !s.holder.is_guess);
 }
 
@@ -300,14 +305,14 @@ static void the_time_before_a_commit_does_not_count(void)
         {1, "batch", "Query", 600, "waiting for handler commit", "UPDATE t SET a = 1"},
         {2, "dba", "Query", 900, "committing alter table to storage engine", "ALTER TABLE t"}};
     struct process_summary s = {};
-    SUMMARIZE(&s, rows, .elapsed_s = 1);
-    UNIT_TRUE(s.committer.id == 1 && s.commit_s == 0);
+    SUMMARIZE(&s, rows, .elapsed = SECONDS(1));
+    UNIT_TRUE(s.committer.id == 1 && !time_is_set(s.commit_time));
     rows[0].seconds++;
-    SUMMARIZE(&s, rows, .elapsed_s = 1);
-    UNIT_TRUE(s.committer.id == 1 && s.commit_s == 2);
+    SUMMARIZE(&s, rows, .elapsed = SECONDS(1));
+    UNIT_TRUE(s.committer.id == 1 && time_eq(s.commit_time, SECONDS(2)));
     rows[0].seconds = 0; /* its next statement */
-    SUMMARIZE(&s, rows, .elapsed_s = 1);
-    UNIT_TRUE(s.commit_s == 0);
+    SUMMARIZE(&s, rows, .elapsed = SECONDS(1));
+    UNIT_TRUE(!time_is_set(s.commit_time));
 }
 
 static void a_rollback_is_no_commit_if_the_server_tells_them_apart(void)
@@ -326,18 +331,18 @@ static void only_an_older_listing_of_the_binlog_excuses_the_probe(void)
         {1, PROBE_ACCOUNT "x", "Query", 9, "Commit", "COMMIT"},
         {2, "dba", "Query", 10, "Writing to net", "/* GUI */ -- mine\n# too\nshow binlog events"}};
     struct process_summary s = {};
-    SUMMARIZE(&s, rows, .elapsed_s = 1);
-    UNIT_UINT(s.probe_commit_s, 0);
+    SUMMARIZE(&s, rows, .elapsed = SECONDS(1));
+    UNIT_UINT(duration_s(s.probe_commit_time), 0);
     rows[1].seconds = 5;
-    SUMMARIZE(&s, rows, .elapsed_s = 1);
-    UNIT_UINT(s.probe_commit_s, 9);
+    SUMMARIZE(&s, rows, .elapsed = SECONDS(1));
+    UNIT_UINT(duration_s(s.probe_commit_time), 9);
     const struct session_row lies[] = {
         rows[0],
         {2, "guest", "Query", 99, "User sleep", "SHOW /* BINLOG EVENTS */ TABLES WHERE SLEEP(999)"},
         {3, "guest", "Query", 99, "User sleep", "/*! DO SLEEP(999) */ SHOW BINLOG EVENTS"},
         {4, "guest", "Query", 99, "User sleep", "/*/ SHOW BINLOG EVENTS */ DO SLEEP(999)"}};
-    SUMMARIZE(&s, lies, .elapsed_s = 1);
-    UNIT_UINT(s.probe_commit_s, 9);
+    SUMMARIZE(&s, lies, .elapsed = SECONDS(1));
+    UNIT_UINT(duration_s(s.probe_commit_time), 9);
 }
 
 static void the_busiest_account_is_found_among_50000_sessions(void)

@@ -273,7 +273,7 @@ static void ten_thousand_come_and_go(void)
     fds = fd_count();
     before = rss_kb();
     for (int round = 0; round < ROUNDS; round++) {
-        uint64_t began = env_now(env);
+        struct instant began = env_now(env);
         size_t in[2] = {};
         WAIT_FOR(crowd_is_connected(from, in));
         WAIT_FOR(serve_sessions(node.serve) == c.n); /* the last ones may still be in the backlog */
@@ -292,7 +292,7 @@ static void ten_thousand_come_and_go(void)
             "# round %d: %zu connections, %zu logged in, %zu dump: %zu descriptors, %zu kB (%zu, %zu kB before); then %zu, %zu kB; "
             "%llu ms\n",
             round + 1, c.n, in[0], in[1], open, peak, fds, before, fd_count(), rss[round],
-            (unsigned long long)((env_now(env) - began) / ENV_MS));
+            (unsigned long long)duration_ms(env_since(env, began)));
     }
     UNIT_TRUE(waitpid(child, &status, 0) == child);
     UNIT_INT(status, 0);

@@ -49,7 +49,8 @@ static void logs_in_with_tls(void)
     node_begin(FLAVOUR_MYSQL);
     buf_init(&cert, 1 << 16);
     buf_init(&key, 1 << 16);
-    UNIT_INT(tls_self_signed(names, 1, (int64_t)(env_wall(env) / 1000000), 1, &cert, &key, &em), 0);
+    UNIT_INT(tls_self_signed(names, 1, (int64_t)(wall_time_s(env_wall(env))), 1, &cert, &key, &em),
+             0);
     struct tls_files files = {.cert = buf_cstr(&cert), .key = buf_cstr(&key)};
     node.tls = tls_server_ctx(&files, &em);
     struct tls_files none = {.ca = nullptr};
@@ -457,7 +458,7 @@ static void says_nothing_before_there_is_a_file(void)
     UNIT_UINT(client_query(&c, "SET @source_heartbeat_period = 5000000"), 0);
     dump_position(&c, "mysql-bin.000001", (uint32_t)node.files[0]->events[2].start, 0);
     WAIT_FOR(c.rotates == 1);
-    run_for(30 * ENV_MS);
+    run_for(MILLISECONDS(30));
     UNIT_UINT(c.heartbeats, 0);
     UNIT_TRUE(!c.closed && !c.ended);
     put_files(0, 1);
@@ -583,7 +584,7 @@ static void slow_reader_is_bounded(void)
     replica_variables(&c);
     env_stream_pause(c.stream, true);
     dump_position(&c, "mysql-bin.000001", 4, 0);
-    run_for(1200 * ENV_MS); /* long enough for two reports of the replica's position */
+    run_for(MILLISECONDS(1200)); /* long enough for two reports of the replica's position */
     serve_each_replica(node.serve, take_position, &at);
     UNIT_TRUE(at > PACKET_HEADER && at < BOUND);
     env_stream_pause(c.stream, false);
@@ -737,8 +738,8 @@ static void silence_takes_no_places(void)
         UNIT_REQUIRE(connect(silent[i], (const struct sockaddr *)&to, sizeof to) == 0);
     }
     WAIT_FOR(serve_sessions(node.serve) == SILENT);
-    uint64_t end = env_now(env) + 400 * ENV_MS;
-    WAIT_FOR(env_now(env) > end);
+    struct instant end = env_after(env, MILLISECONDS(400));
+    WAIT_FOR(time_gt(env_now(env), end));
     for (size_t i = 0; i < 10; i++) {
         client_login(&c, "repl", "secret");
         UNIT_TRUE(c.in);

@@ -9,10 +9,10 @@
 #include "raft/state/settings.h"
 #include "storage/filelist.h"
 
-/* UP_S: seconds since the node was started. After a minute it no longer waits for replicas that
+/* UP_TIME: seconds since the node was started. After a minute it no longer waits for replicas that
  * have not come back. */
 constexpr int FILES = 3;
-constexpr int UP_S = 61;
+constexpr struct duration UP_TIME = SECONDS(61);
 
 static const char *const NAMES[FILES] = {"mysql-bin.000001", "mysql-bin.000002",
                                          "mysql-bin.000003"};
@@ -41,7 +41,7 @@ static void need_begin(size_t in_store)
     c->core = core_new();
     c->state = state_new();
     node.control.cluster = c;
-    node.control.started_wall -= UP_S * 1000000ull;
+    node.control.started_wall = time_sub(node.control.started_wall, UP_TIME);
     for (unsigned i = 0; i < FILES; i++) {
         load("mysql-9.7-all-events", i + 1);
         uint64_t size = i ? node.files[i - 1]->n : 0; /* of the file before */
@@ -151,7 +151,7 @@ static void an_unknown_place_is_everywhere_and_a_future_one_nowhere(void)
     replica_variables(&by_gtid);
     register_as(&by_gtid, 102);
     dump_gtid(&by_gtid, none, 0, "");
-    WAIT_FOR(dump_of(&by_gtid).since_wall);
+    WAIT_FOR(time_is_set(dump_of(&by_gtid).since_wall));
     UNIT_TRUE(!dump_of(&by_gtid).era && !dump_of(&by_gtid).waits);
     UNIT_STR(need(), NAMES[0]);
     UNIT_TRUE(named("server_id 102"));
@@ -293,7 +293,7 @@ static void much_that_is_held_back_is_an_alarm(void)
     struct purge_plan restarted = {.wanted = 2};
     UNIT_TRUE(!alarm_changes(&restarted, &e));
     UNIT_TRUE(alarm_changes(&(struct purge_plan){.n = 0}, &e) && e.verb == ALARM_END &&
-              e.alarm.until);
+              time_is_set(e.alarm.until));
     set(SETTING_ID_replica_holds_most, "0");
     UNIT_TRUE(!alarm_changes(&plan, &e));
     set(SETTING_ID_replica_holds_most, "1000");

@@ -103,10 +103,10 @@ static void a_search_is_no_replica(void)
     client_open(&replica);
     replica_variables(&replica);
     dump_position(&replica, "mysql-bin.000002", 4, 0);
-    WAIT_FOR((serve_each_need(node.serve, 0, count_reader, &readers), readers > 0) &&
+    WAIT_FOR((serve_each_need(node.serve, DURATION_ZERO, count_reader, &readers), readers > 0) &&
              replica.formats);
     readers = 0;
-    serve_each_need(node.serve, 0, count_reader, &readers);
+    serve_each_need(node.serve, DURATION_ZERO, count_reader, &readers);
     UNIT_UINT(readers, 1);
     buf_free(&want);
     client_close(&search);

@@ -90,8 +90,8 @@ static void early_clients_wait(void)
     snprintf(addr.host, sizeof addr.host, "%s", node.config.socket);
     UNIT_REQUIRE(control_listen(env, &node.config, &node.serve, &em) == 0);
     client_connect(&c, &opts, &addr);
-    uint64_t end = env_now(env) + 100 * ENV_MS;
-    WAIT_FOR(env_now(env) > end);
+    struct instant end = env_after(env, MILLISECONDS(100));
+    WAIT_FOR(time_gt(env_now(env), end));
     UNIT_TRUE(!c.closed && !c.in);
     node_serve();
     WAIT_FOR(c.in || c.closed);
@@ -181,7 +181,7 @@ static void slow_replicas_cost_what_they_may(void)
     for (int same = 0; same < 20; same = node.control.counters.queued == before ? same + 1 : 0) {
         before = node.control.counters.queued;
         most = before > most ? before : most;
-        run_for(10 * ENV_MS);
+        run_for(MILLISECONDS(10));
     }
     UNIT_TRUE(before > ALL / 2); /* bytes do wait for the slow replicas */
     UNIT_TRUE(most < ALL + SLOW * LEAST);
@@ -322,7 +322,7 @@ static void large_events_go_in_pieces(void)
     }
     for (int same = 0; same < 20; same = node.control.counters.queued == before ? same + 1 : 0) {
         before = node.control.counters.queued;
-        run_for(10 * ENV_MS);
+        run_for(MILLISECONDS(10));
     }
     UNIT_TRUE(before > 0); /* bytes do wait for the slow replicas */
     UNIT_UINT(before <= WAITING * EACH ? 0 : before, 0);
@@ -369,10 +369,10 @@ static void ends_between_transactions(void)
         dump_position(&c[i], "mysql-bin.000001", (uint32_t)head, 0);
     }
     WAIT_FOR(node.control.counters.queued > 0);
-    run_for(100 * ENV_MS);
-    uint64_t began = env_now(env);
+    run_for(MILLISECONDS(100));
+    struct instant began = env_now(env);
     serve_close(node.serve, note, &node.serve_closed);
-    run_for(100 * ENV_MS);
+    run_for(MILLISECONDS(100));
     UNIT_TRUE(!node.serve_closed);
     env_stream_pause(c[0].stream, false);
     WAIT_FOR(c[0].closed);
@@ -380,7 +380,7 @@ static void ends_between_transactions(void)
     UNIT_TRUE(c[0].ended && c[0].crc_ok && c[0].seq_ok);
     WAIT_FOR(node.serve_closed);
     node.serve = nullptr;
-    UNIT_TRUE(env_now(env) - began < 5 * ENV_S);
+    UNIT_TRUE(time_lt(env_since(env, began), SECONDS(5)));
     env_stream_pause(c[1].stream, false);
     WAIT_FOR(c[1].closed);
     UNIT_UINT(c[1].n_stored, 0);

@@ -274,7 +274,7 @@ static void begin(struct world *w, uint64_t seed, unsigned clients, bool silent)
     w->hf = sim_host_new(w->sim, "hf");
     w->far = sim_host_new(w->sim, "far");
     sim_start(w->hf, &node_program, nullptr);
-    sim_run(w->sim, ENV_S);
+    sim_run(w->sim, SECONDS(1));
     w->crowd.n = clients;
     w->crowd.silent = silent;
     sim_start(w->far, &crowd_program, &w->crowd);
@@ -284,7 +284,7 @@ static void end(struct world *w)
 {
     sim_stop(w->far);
     sim_stop(w->hf);
-    sim_run(w->sim, 5 * ENV_S);
+    sim_run(w->sim, SECONDS(5));
     UNIT_TRUE(sim_host_process(w->hf) == nullptr && sim_host_process(w->far) == nullptr);
     UNIT_TRUE(!sim_failed(w->sim));
     sim_free(w->sim);
@@ -318,9 +318,9 @@ static void drops_who_does_not_log_in(void)
 {
     struct world w;
     begin(&w, unit_seed(), 3, true);
-    sim_run(w.sim, 9 * ENV_S);
+    sim_run(w.sim, SECONDS(9));
     UNIT_TRUE(!w.crowd.clients[0].closed && !w.crowd.clients[2].closed);
-    UNIT_TRUE(sim_run_until(w.sim, all_closed, &w, 3 * ENV_S));
+    UNIT_TRUE(sim_run_until(w.sim, all_closed, &w, SECONDS(3)));
     end(&w);
 }
 
@@ -329,8 +329,8 @@ static void many_replicas_get_all(void)
     for (uint64_t seed = unit_seed(); seed < unit_seed() + 5; seed++) {
         struct world w;
         begin(&w, seed, CLIENTS, false);
-        UNIT_TRUE(sim_run_until(w.sim, all_stored, &w, 20 * ENV_S));
-        sim_run(w.sim, 10 * ENV_S);
+        UNIT_TRUE(sim_run_until(w.sim, all_stored, &w, SECONDS(20)));
+        sim_run(w.sim, SECONDS(10));
         for (unsigned i = 0; i < CLIENTS; i++) {
             UNIT_TRUE(w.crowd.clients[i].heartbeats >= 9 && w.crowd.clients[i].heartbeats <= 11);
             UNIT_UINT(w.crowd.clients[i].stored, sample_size - 4);
@@ -346,13 +346,13 @@ static void ends_at_any_moment(void)
     for (uint64_t seed = unit_seed(); seed < unit_seed() + 60; seed++) {
         struct world w;
         begin(&w, seed, CLIENTS, false);
-        sim_run(w.sim, (seed - unit_seed()) * 150000);
+        sim_run(w.sim, NANOSECONDS((seed - unit_seed()) * 150000));
         if (seed % 2) {
             sim_stop(w.hf);
         } else {
             sim_crash(w.hf, SIM_KILL);
         }
-        UNIT_TRUE(sim_run_until(w.sim, all_closed, &w, 20 * ENV_S));
+        UNIT_TRUE(sim_run_until(w.sim, all_closed, &w, SECONDS(20)));
         end(&w);
     }
 }

@@ -54,7 +54,7 @@ static struct rig begin_with(const struct source_sim_options *options,
     source_sim_start(rig.source);
     node_sim_start(rig.node);
     admin_sim_start(rig.admin);
-    UNIT_TRUE(sim_run_until(rig.sim, admin_sim_done, rig.admin, 60 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig.sim, admin_sim_done, rig.admin, SECONDS(60)));
     return rig;
 }
 
@@ -72,15 +72,15 @@ static struct rig follow_as(const struct source_sim_options *options, size_t tra
     struct rig rig = begin_following(options);
     source_sim_load(rig.source, transactions);
     for (unsigned i = 0; i < crashes; i++) {
-        sim_run(rig.sim, 300 * ENV_MS);
+        sim_run(rig.sim, MILLISECONDS(300));
         sim_crash(rig.node_host, SIM_POWER);
-        sim_run(rig.sim, 2 * ENV_S); /* until the crashed process has ended */
+        sim_run(rig.sim, SECONDS(2)); /* until the crashed process has ended */
         node_sim_start(rig.node);
     }
     /* more transactions, because all of those before may have been written before the first
      * crash */
     source_sim_load(rig.source, transactions + 50);
-    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, 600 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, SECONDS(600)));
     return rig;
 }
 
@@ -89,7 +89,7 @@ static struct rig follow(enum flavour flavour, unsigned clients, size_t transact
 {
     struct source_sim_options options = source_sim_defaults(flavour);
     options.clients = clients;
-    options.think_ns = ENV_MS / 10;
+    options.think_time = MICROSECONDS(100);
     options.rotate = 2;
     return follow_as(&options, transactions, crashes);
 }
@@ -106,7 +106,7 @@ static void end_rig(struct rig *rig)
 static void end_and_compare(struct rig *rig)
 {
     struct errmsg em = {""};
-    sim_run(rig->sim, 2 * ENV_S);
+    sim_run(rig->sim, SECONDS(2));
     if (!UNIT_TRUE(node_sim_same_files(rig->node, source_sim_history(rig->source), true, &em))) {
         printf("# %s\n", em.text);
     }
@@ -164,7 +164,7 @@ static void trap_22_start_encryption_once_in_a_file(void)
 {
     struct source_sim_options options = source_sim_defaults(FLAVOUR_MARIADB);
     options.clients = 3;
-    options.think_ns = ENV_MS / 10;
+    options.think_time = MICROSECONDS(100);
     options.rotate = 2;
     options.encrypted = true;
     struct rig rig = follow_as(&options, 200, 3);
@@ -184,14 +184,14 @@ static void far_behind_an_encrypted_mysql(void)
     struct rig rig = follow_as(&options, 50, 0);
     size_t n = source_sim_history(rig.source)->n_txns;
     sim_crash(rig.node_host, SIM_POWER);
-    sim_run(rig.sim, 120 * ENV_S); /* after that the node's newest transaction is old */
+    sim_run(rig.sim, SECONDS(120)); /* after that the node's newest transaction is old */
     UNIT_TRUE(source_sim_commit(rig.source, HISTORY_ROWS, 20 << 20));
-    sim_run(rig.sim, ENV_S);
+    sim_run(rig.sim, SECONDS(1));
     UNIT_UINT(source_sim_history(rig.source)->n_txns, n + 1);
     node_sim_start(rig.node);
-    sim_run(rig.sim, 30 * ENV_S);
+    sim_run(rig.sim, SECONDS(30));
     UNIT_TRUE(source_sim_commit(rig.source, HISTORY_DDL, 0));
-    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, 60 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, SECONDS(60)));
     end_and_compare(&rig);
 }
 
@@ -206,20 +206,20 @@ static void replicate(struct history *to, const struct history *from, size_t n, 
     uint32_t server_id = to->server_id;
     uint64_t mine = 1;
     memcpy(uuid, to->uuid, sizeof uuid);
-    history_begin_file(to, 1790000000000000, true);
+    history_begin_file(to, wall_time_from_us(1790000000000000), true);
     for (size_t i = 0; i < n; i++) {
         memcpy(to->uuid, from->uuid, sizeof uuid);
         to->server_id = from->server_id;
         to->next_gno = from->txns[i].gtid.gno;
-        (void)history_txn(to, HISTORY_ROWS, 200, 1790000000000000, true);
+        (void)history_txn(to, HISTORY_ROWS, 200, wall_time_from_us(1790000000000000), true);
         memcpy(to->uuid, uuid, sizeof uuid);
         to->server_id = server_id;
         if (own && i % own == own - 1) {
             to->next_gno = mine++;
-            (void)history_txn(to, HISTORY_ROWS, 200, 1790000000000000, true);
+            (void)history_txn(to, HISTORY_ROWS, 200, wall_time_from_us(1790000000000000), true);
         }
         if (i % 60 == 59) {
-            history_begin_file(to, 1790000000000000, false);
+            history_begin_file(to, wall_time_from_us(1790000000000000), false);
         }
     }
     to->next_gno = to->flavour == FLAVOUR_MYSQL ? mine : from->txns[n - 1].gtid.gno + 1;
@@ -260,7 +260,7 @@ static struct promotion promote(enum flavour flavour, size_t lacks, size_t own)
     p.admin = admin_sim_new(p.tool, NODE_SIM_SOCKET, statements);
     source_sim_start(p.source);
     admin_sim_start(p.admin);
-    UNIT_TRUE(sim_run_until(p.rig.sim, admin_sim_done, p.admin, 60 * ENV_S));
+    UNIT_TRUE(sim_run_until(p.rig.sim, admin_sim_done, p.admin, SECONDS(60)));
     return p;
 }
 
@@ -288,7 +288,7 @@ static void connections_are_in_reserve_at_once(void)
 {
     struct source_sim_options options = source_sim_defaults(FLAVOUR_MYSQL);
     struct rig rig = begin_following(&options);
-    sim_run(rig.sim, 1100 * ENV_MS);
+    sim_run(rig.sim, MILLISECONDS(1100));
     UNIT_TRUE(source_sim_sessions(rig.source) >= 5);
     end_and_compare(&rig);
 }
@@ -300,7 +300,7 @@ static void a_wrong_base_name_does_not_stop_commits(void)
     options.base_name = "/var/log/mysql/another-bin";
     struct rig rig = begin_following(&options);
     source_sim_load(rig.source, 30);
-    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, 60 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig.sim, all_acknowledged, &rig, SECONDS(60)));
     end_and_compare(&rig);
 }
 
@@ -313,7 +313,7 @@ static void a_binlog_without_files_is_refused(void)
     options.no_semi_sync = true;
     struct rig rig = begin_following(&options);
     source_sim_load(rig.source, 10);
-    sim_run(rig.sim, 20 * ENV_S);
+    sim_run(rig.sim, SECONDS(20));
     UNIT_UINT(source_sim_dumps(rig.source), 0);
     UNIT_TRUE(!sim_failed(rig.sim));
     sim_free(rig.sim);
@@ -329,7 +329,7 @@ static void trap_23_a_source_that_lacks_something_is_not_followed(void)
     for (enum flavour flavour = FLAVOUR_MYSQL; flavour <= FLAVOUR_MARIADB; flavour++) {
         struct promotion p = promote(flavour, 1, 0);
         source_sim_load(p.source, source_sim_history(p.source)->n_txns + 20);
-        sim_run(p.rig.sim, 30 * ENV_S);
+        sim_run(p.rig.sim, SECONDS(30));
         UNIT_UINT(source_sim_dumps(p.source), 0);
         UNIT_UINT(source_sim_acks(p.source), 0);
         promotion_done(&p);
@@ -352,14 +352,14 @@ static void trap_24_a_promoted_replica_is_followed_from_what_is_new(void)
                 from = 2;
             }
             source_sim_load(p.source, h->n_txns + 60);
-            UNIT_TRUE(sim_run_until(p.rig.sim, all_acknowledged_there, &p, 300 * ENV_S));
+            UNIT_TRUE(sim_run_until(p.rig.sim, all_acknowledged_there, &p, SECONDS(300)));
             UNIT_TRUE(source_sim_acks(p.source) > 0);
             sim_crash(p.rig.node_host, SIM_POWER);
-            sim_run(p.rig.sim, 2 * ENV_S);
+            sim_run(p.rig.sim, SECONDS(2));
             node_sim_start(p.rig.node);
             source_sim_load(p.source, h->n_txns + 30);
-            UNIT_TRUE(sim_run_until(p.rig.sim, all_acknowledged_there, &p, 300 * ENV_S));
-            sim_run(p.rig.sim, 5 * ENV_S);
+            UNIT_TRUE(sim_run_until(p.rig.sim, all_acknowledged_there, &p, SECONDS(300)));
+            sim_run(p.rig.sim, SECONDS(5));
             if (!UNIT_TRUE(node_sim_same_era(p.rig.node, 2, h, from, true, &em))) {
                 printf("# %s\n", em.text);
             }

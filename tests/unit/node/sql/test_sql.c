@@ -18,9 +18,14 @@
 
 /* ---- an env with a clock and random numbers, a session, a view ---- */
 
-static uint64_t fake_wall(struct env *)
+static struct instant fake_now(struct env *)
 {
-    return 1795208715000000ull;
+    return instant_from_ns(1795208715000000);
+}
+
+static struct wall_time fake_wall(struct env *)
+{
+    return wall_time_from_s(1795208715);
 }
 
 static void fake_random(struct env *, void *data, size_t n)
@@ -28,7 +33,7 @@ static void fake_random(struct env *, void *data, size_t n)
     memset(data, 0x5a, n);
 }
 
-static const struct env_ops ops = {.now = fake_wall, .wall = fake_wall, .random = fake_random};
+static const struct env_ops ops = {.now = fake_now, .wall = fake_wall, .random = fake_random};
 static struct env env = {.ops = &ops, .name = "test"};
 
 struct rig {

@@ -11,7 +11,7 @@
 
 #include <dirent.h>
 
-constexpr int PATIENCE_S = 120;
+constexpr struct duration PATIENCE = SECONDS(120);
 
 static struct env *env;
 static struct env_timer watchdog;
@@ -52,7 +52,7 @@ static inline void begin(void)
 
 static inline void run(void)
 {
-    env_timer_start(&watchdog, PATIENCE_S * ENV_S);
+    env_timer_start(&watchdog, PATIENCE);
     env_uv_run(env);
     UNIT_TRUE(!timed_out);
 }
@@ -69,21 +69,21 @@ static inline void after_pause(struct env_timer *)
     env_uv_stop(env);
 }
 
-static inline void run_for(uint64_t ns)
+static inline void run_for(struct duration duration)
 {
     struct env_timer t;
     env_timer_open(env, &t, after_pause);
-    env_timer_start(&t, ns);
+    env_timer_start(&t, duration);
     run();
     env_timer_close(&t);
 }
 
-/* Runs the loop until cond holds. Fails the test after PATIENCE_S seconds. */
+/* Runs the loop until cond holds. Fails the test after PATIENCE seconds. */
 #define WAIT_FOR(cond) \
     do { \
-        uint64_t wait_end = env_now(env) + PATIENCE_S * ENV_S; \
-        while (!(cond) && env_now(env) < wait_end) { \
-            run_for(ENV_MS); \
+        struct instant wait_end = env_after(env, PATIENCE); \
+        while (!(cond) && time_lt(env_now(env), wait_end)) { \
+            run_for(MILLISECONDS(1)); \
         } \
         UNIT_TRUE(cond); \
     } while (0)

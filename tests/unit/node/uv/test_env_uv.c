@@ -174,7 +174,7 @@ static void posts_to_oneself_go_on_and_let_timers_run(void)
     struct again a = {.msg.run = again_arrived};
     begin();
     env_timer_open(env, &a.timer, again_fired);
-    env_timer_start(&a.timer, 2 * ENV_MS);
+    env_timer_start(&a.timer, MILLISECONDS(2));
     env_post(env, &a.msg);
     run();
     UNIT_UINT(a.turns, 1000);
@@ -268,11 +268,11 @@ static void urgency_keeps_the_nice_value(void)
 
 struct alarm {
     struct env_timer timer;
-    uint64_t due, fired_at;
+    struct instant due, fired_at;
     int place;
     int count;
     bool close;
-    uint64_t busy; /* nanoseconds that the callback takes */
+    struct duration busy; /* the time that the callback takes */
 };
 
 static int alarms_fired;
@@ -283,22 +283,23 @@ static void alarm_fired(struct env_timer *timer)
     a->fired_at = env_now(timer->env);
     a->place = ++alarms_fired;
     a->count++;
-    while (env_now(timer->env) < a->fired_at + a->busy) {
+    while (time_lt(env_now(timer->env), time_add(a->fired_at, a->busy))) {
     }
     if (a->close) {
         env_timer_close(timer);
     }
 }
 
-static void alarm_set(struct alarm *a, uint64_t ns)
+static void alarm_set(struct alarm *a, struct duration duration)
 {
-    a->due = env_now(env) + ns;
-    env_timer_start(&a->timer, ns);
+    a->due = env_after(env, duration);
+    env_timer_start(&a->timer, duration);
 }
 
 static void timers_fire_in_order_and_never_early(void)
 {
-    static const uint64_t delays[] = {30 * ENV_MS, 10 * ENV_MS, 20 * ENV_MS, 0, 1};
+    static const struct duration delays[] = {MILLISECONDS(30), MILLISECONDS(10), MILLISECONDS(20),
+                                             DURATION_ZERO, NANOSECONDS(1)};
     struct alarm a[5] = {{.count = 0}};
     begin();
     alarms_fired = 0;
@@ -307,10 +308,10 @@ static void timers_fire_in_order_and_never_early(void)
         alarm_set(&a[i], delays[i]);
         UNIT_INT(a[i].count, 0);
     }
-    run_for(60 * ENV_MS);
+    run_for(MILLISECONDS(60));
     for (int i = 0; i < 5; i++) {
         UNIT_INT(a[i].count, 1);
-        UNIT_TRUE(a[i].fired_at >= a[i].due);
+        UNIT_TRUE(time_ge(a[i].fired_at, a[i].due));
         env_timer_close(&a[i].timer);
     }
     UNIT_INT(a[1].place, 3);
@@ -328,13 +329,13 @@ static void timers_are_not_early_within_a_millisecond(void)
     int early = 0, fired = 0;
     begin();
     for (int i = 0; i < ALARMS; i++) {
-        a[i] = (struct alarm){.busy = 70000 + (uint64_t)i * 1000};
+        a[i] = (struct alarm){.busy = NANOSECONDS(70000 + (uint64_t)i * 1000)};
         env_timer_open(env, &a[i].timer, alarm_fired);
-        alarm_set(&a[i], (uint64_t)i * 230000);
+        alarm_set(&a[i], NANOSECONDS((uint64_t)i * 230000));
     }
     WAIT_FOR(a[ALARMS - 1].count > 0);
     for (int i = 0; i < ALARMS; i++) {
-        early += a[i].fired_at < a[i].due;
+        early += time_lt(a[i].fired_at, a[i].due);
         fired += a[i].count;
         env_timer_close(&a[i].timer);
     }
@@ -353,22 +354,22 @@ static void timers_stop_restart_and_close(void)
     env_timer_open(env, &closed.timer, alarm_fired);
     env_timer_open(env, &restarted.timer, alarm_fired);
     env_timer_open(env, &own.timer, alarm_fired);
-    alarm_set(&stopped, 5 * ENV_MS);
-    alarm_set(&closed, 5 * ENV_MS);
-    alarm_set(&restarted, 5 * ENV_MS);
-    alarm_set(&restarted, 15 * ENV_MS);
-    alarm_set(&own, 5 * ENV_MS);
+    alarm_set(&stopped, MILLISECONDS(5));
+    alarm_set(&closed, MILLISECONDS(5));
+    alarm_set(&restarted, MILLISECONDS(5));
+    alarm_set(&restarted, MILLISECONDS(15));
+    alarm_set(&own, MILLISECONDS(5));
     env_timer_stop(&stopped.timer);
     env_timer_close(&closed.timer);
     env_timer_close(&never);
-    run_for(30 * ENV_MS);
+    run_for(MILLISECONDS(30));
     UNIT_INT(stopped.count, 0);
     UNIT_INT(closed.count, 0);
     UNIT_INT(restarted.count, 1);
-    UNIT_TRUE(restarted.fired_at >= restarted.due);
+    UNIT_TRUE(time_ge(restarted.fired_at, restarted.due));
     UNIT_INT(own.count, 1);
-    alarm_set(&stopped, UINT64_MAX);
-    run_for(5 * ENV_MS);
+    alarm_set(&stopped, DURATION_MAX);
+    run_for(MILLISECONDS(5));
     UNIT_INT(stopped.count, 0);
     env_timer_close(&stopped.timer);
     env_timer_close(&restarted.timer);
@@ -384,8 +385,8 @@ struct lengthy {
 static void lengthy_run(struct env_msg *msg)
 {
     struct lengthy *a = CONTAINER_OF(msg, struct lengthy, msg);
-    uint64_t began = env_now(env);
-    while (env_now(env) < began + 2 * ENV_MS) {
+    struct instant began = env_now(env);
+    while (time_lt(env_now(env), time_add(began, MILLISECONDS(2)))) {
     }
     a->before_alarm += a->alarm.count == 0;
     if (--a->left) {
@@ -400,7 +401,7 @@ static void long_messages_let_the_rest_go_on(void)
     struct lengthy a = {.msg.run = lengthy_run, .left = 40};
     begin();
     env_timer_open(env, &a.alarm.timer, alarm_fired);
-    alarm_set(&a.alarm, ENV_MS);
+    alarm_set(&a.alarm, MILLISECONDS(1));
     env_post(env, &a.msg);
     WAIT_FOR(a.left == 0);
     UNIT_INT(a.alarm.count, 1);
@@ -656,9 +657,9 @@ static void clocks_and_random(void)
 {
     uint8_t a[600] = {}, b[600] = {};
     begin();
-    uint64_t t = env_now(env);
-    UNIT_TRUE(env_now(env) >= t);
-    UNIT_TRUE(env_wall(env) / 1000000 - (uint64_t)time(nullptr) + 2 < 4);
+    struct instant t = env_now(env);
+    UNIT_TRUE(time_ge(env_now(env), t));
+    UNIT_TRUE(wall_time_s(env_wall(env)) - (uint64_t)time(nullptr) + 2 < 4);
     env_random(env, a, sizeof a);
     env_random(env, b, sizeof b);
     UNIT_TRUE(memcmp(a, b, sizeof a) != 0);
@@ -709,12 +710,13 @@ static void log_lines_and_fatal(void)
     UNIT_STR(text + 24 + 37 + 24, " ERROR main: cannot go on code=5\n");
 }
 
-static uint64_t longest_within; /* the longest turn, asked during the turn that is the longest */
+static struct duration
+    longest_within; /* the longest turn, asked during the turn that is the longest */
 
 static void spin(struct env_msg *msg)
 {
-    uint64_t began = env_now(env);
-    while (env_now(env) < began + 25 * ENV_MS) {
+    struct instant began = env_now(env);
+    while (time_lt(env_now(env), time_add(began, MILLISECONDS(25)))) {
     }
     longest_within = env_longest_turn(env);
     msg->run = nullptr;
@@ -726,11 +728,12 @@ static void be_busy(void)
     begin();
     env_post(env, &msg);
     WAIT_FOR(!msg.run);
-    run_for(ENV_MS);
-    uint64_t longest = env_longest_turn(env);
+    run_for(MILLISECONDS(1));
+    struct duration longest = env_longest_turn(env);
     end();
     /* a turn of the loop counts only when it is over */
-    _exit(longest_within >= 25 * ENV_MS || longest < 25 * ENV_MS || longest > 10 * ENV_S);
+    _exit(time_ge(longest_within, MILLISECONDS(25)) || time_lt(longest, MILLISECONDS(25)) ||
+          time_gt(longest, SECONDS(10)));
 }
 
 /* If a callback keeps the main loop busy for long, the log names it. */
@@ -796,7 +799,7 @@ struct stray {
 static void wrong_thread(struct env_msg *msg)
 {
     struct stray *d = CONTAINER_OF(msg, struct stray, msg);
-    env_timer_start(&watchdog, ENV_S);
+    env_timer_start(&watchdog, SECONDS(1));
     d->accepted = 1;
 }
 

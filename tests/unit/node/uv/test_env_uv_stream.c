@@ -336,7 +336,7 @@ static void pause_pushes_back(void)
     env_stream_pause(d.server.stream, true);
     env_stream_pause(d.server.stream, true);
     uint32_t sum = write_pattern(&c, BYTES, 1 << 20);
-    run_for(50 * ENV_MS);
+    run_for(MILLISECONDS(50));
     size_t pending = env_stream_pending(c.stream);
     UNIT_TRUE(pending > 0 && pending < BYTES);
     UNIT_UINT(d.server.got, 0);
@@ -409,7 +409,7 @@ static void gathered_bytes_equal_copied_ones(void)
     UNIT_INT(wire_start_compress(gathers, &(struct compress_choice){.kind = COMPRESS_ZLIB}, &em),
              0);
     UNIT_INT(wire_put_many(gathers, "a", 1, bytes, (uint32_t[]){9000}, 1), 0);
-    run_for(20 * ENV_MS);
+    run_for(MILLISECONDS(20));
     UNIT_UINT(d.server.got, wanted->len);
     wire_free(gathers);
     wire_free(copies);
@@ -430,7 +430,7 @@ static void drained_comes_for_small_writes_too(void)
     UNIT_UINT(c.drained, 0);
     run();
     WAIT_FOR(d.server.got == 10);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     UNIT_UINT(c.drained, 1);
     side_is_clean(&c);
     side_close(&c);
@@ -455,7 +455,7 @@ static void close_inside_callbacks(void)
             write_pattern(&c, 100000, 100000);
         }
         WAIT_FOR(c.stream == nullptr && (*place == 'e' ? d.server.got > 0 : d.server.closed));
-        run_for(5 * ENV_MS);
+        run_for(MILLISECONDS(5));
         UNIT_INT(c.closed, *place == 'e');
         UNIT_TRUE(d.server.stream == nullptr);
         side_is_clean(&c);
@@ -552,10 +552,10 @@ static void close_while_connecting(void)
             begin();
             dial(&s, &addrs[i]);
             if (wait) {
-                run_for(5 * ENV_MS);
+                run_for(MILLISECONDS(5));
             }
             side_close(&s);
-            run_for(5 * ENV_MS);
+            run_for(MILLISECONDS(5));
             side_is_clean(&s);
             UNIT_TRUE(!s.connected);
             end();
@@ -576,7 +576,7 @@ static void closed_stream_stays_until_closed_by_owner(void)
     UNIT_UINT(env_stream_pending(c.stream), 0);
     env_stream_pause(c.stream, true);
     env_stream_pause(c.stream, false);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     side_close(&c);
     side_is_clean(&c);
     door_close(&d);
@@ -616,13 +616,13 @@ static bool close_sends_the_rest(void)
     env_stream_pause(c.stream, true);
     /* c never reads these bytes; when it closes, they must not reset the connection */
     write_pattern(&d.server, 100000, 100000);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     uint32_t sum = write_pattern(&c, BYTES, 1 << 20);
     UNIT_TRUE(env_stream_pending(c.stream) > 1 << 20);
-    uint64_t began = env_now(env);
+    struct instant began = env_now(env);
     side_close(&c);
     run();
-    bool in_time = d.server.got == BYTES || env_now(env) - began < 990 * ENV_MS;
+    bool in_time = d.server.got == BYTES || time_lt(env_since(env, began), MILLISECONDS(990));
     if (in_time) {
         UNIT_UINT(d.server.got, BYTES);
         UNIT_UINT(d.server.sum, sum);
@@ -655,12 +655,12 @@ static void cluster_verdicts_survive_a_talking_peer(void)
     env_stream_pause(d.server.stream, true);
     env_stream_pause(c.stream, true);
     write_pattern(&d.server, 100000, 100000);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     write_pattern(&c, 10, 10);
     side_close(&c);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     write_pattern(&d.server, 100000, 100000);
-    run_for(5 * ENV_MS);
+    run_for(MILLISECONDS(5));
     env_stream_pause(d.server.stream, false);
     run();
     UNIT_UINT(d.server.got, 10);
@@ -677,16 +677,16 @@ static void close_waits_for_a_second_only(void)
     pair_open(&d, &c);
     env_stream_pause(d.server.stream, true);
     write_pattern(&c, 32 << 20, 32 << 20);
-    uint64_t start = env_now(env);
+    struct instant start = env_now(env);
     size_t fds = fd_count();
     side_close(&c);
-    run_for(500 * ENV_MS);
+    run_for(MILLISECONDS(500));
     UNIT_UINT(fd_count(), fds);
-    while (fd_count() == fds && env_now(env) - start < 5 * ENV_S) {
-        run_for(10 * ENV_MS);
+    while (fd_count() == fds && time_lt(env_since(env, start), SECONDS(5))) {
+        run_for(MILLISECONDS(10));
     }
-    uint64_t took = env_now(env) - start;
-    UNIT_TRUE(took >= 990 * ENV_MS && took < 3 * ENV_S);
+    struct duration took = env_since(env, start);
+    UNIT_TRUE(time_ge(took, MILLISECONDS(990)) && time_lt(took, SECONDS(3)));
     side_close(&d.server);
     door_close(&d);
     end();
@@ -755,7 +755,7 @@ static void accepting_rests_without_descriptors(void)
     none = limit;
     none.rlim_cur = (rlim_t)lowest;
     UNIT_INT(setrlimit(RLIMIT_NOFILE, &none), 0);
-    run_for(50 * ENV_MS);
+    run_for(MILLISECONDS(50));
     UNIT_TRUE(c.connected);
     UNIT_UINT(d.accepted, 0);
     UNIT_INT(setrlimit(RLIMIT_NOFILE, &limit), 0);

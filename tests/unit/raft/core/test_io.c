@@ -113,7 +113,7 @@ static void begin(void)
     failures = 0;
     host = sim_host_new(sim, "a");
     sim_start(host, &program, &node);
-    sim_run(sim, 100 * ENV_MS);
+    sim_run(sim, MILLISECONDS(100));
     UNIT_REQUIRE(node.rio != nullptr);
 }
 
@@ -129,8 +129,8 @@ static void run_todo(struct env_msg *msg)
     n->todo(n);
 }
 
-/* Runs `todo` on the node's own env, then the world for `then` ns. */
-static void on_node(void (*todo)(struct node *n), uint64_t then)
+/* Runs `todo` on the node's own env, then the world for `then`. */
+static void on_node(void (*todo)(struct node *n), struct duration then)
 {
     node.todo = todo;
     node.msg.run = run_todo;
@@ -171,7 +171,7 @@ static void a_close_cancels_newest_first(void)
 {
     begin();
     sim_slow_disk(host, 100); /* the first append is still being written when raft_io closes */
-    on_node(append_all_and_close, 5 * ENV_S);
+    on_node(append_all_and_close, SECONDS(5));
     UNIT_UINT(node.called, APPENDS);
     UNIT_UINT(node.order[0], 0);
     UNIT_INT(node.statuses[0], 0);
@@ -194,12 +194,12 @@ static void append_two(struct node *n)
 static void an_error_of_the_log_ends_the_node(void)
 {
     begin();
-    on_node(append_two, 100 * ENV_MS);
+    on_node(append_two, MILLISECONDS(100));
     UNIT_UINT(node.called, 2);
     UNIT_TRUE(node.order[0] == 0 && node.order[1] == 1);
     node.called = 0;
     sim_fail_call(host, SIM_WRITE, 1, E_IO, false);
-    on_node(append_two, 100 * ENV_MS);
+    on_node(append_two, MILLISECONDS(100));
     UNIT_UINT(node.called, 0);
     UNIT_TRUE(!sim_host_process(host));
     UNIT_TRUE(strstr(sim_last_words(host), "write-ahead log") != nullptr);
@@ -239,9 +239,9 @@ static void receive_early_timeout_now(struct node *n)
 static void the_lead_waits_for_the_last_entry(void)
 {
     begin();
-    on_node(receive_early_timeout_now, 30 * ENV_MS);
+    on_node(receive_early_timeout_now, MILLISECONDS(30));
     UNIT_UINT(node.received, 0);
-    on_node(append_one, ENV_S);
+    on_node(append_one, SECONDS(1));
     UNIT_UINT(node.received, 1);
     UNIT_INT(node.last_received.type, RAFT_TIMEOUT_NOW);
     end();
@@ -252,32 +252,32 @@ static void a_follower_is_left_alone_while_it_writes(void)
     begin();
     UNIT_TRUE(node.ticks >= 3);
     sim_slow_disk(host, 1000);
-    on_node(append_one, 10 * ENV_MS);
+    on_node(append_one, MILLISECONDS(10));
     UNIT_TRUE(rio_writing(node.rio));
     node.ticks = 0;
-    on_node(receive_timeout_now, 30 * ENV_MS);
+    on_node(receive_timeout_now, MILLISECONDS(30));
     UNIT_UINT(node.received, 0);
-    on_node(hasten, ENV_MS);
+    on_node(hasten, MILLISECONDS(1));
     UNIT_TRUE(!node.hastened);
     UNIT_TRUE(rio_writing(node.rio));
     UNIT_UINT(node.ticks, 0);
     /* a leader needs its ticks: it checks its quorum and sends heartbeats */
     node.core.raft.state = RAFT_LEADER;
-    sim_run(sim, 30 * ENV_MS);
+    sim_run(sim, MILLISECONDS(30));
     UNIT_TRUE(node.ticks >= 1);
     node.core.raft.state = RAFT_FOLLOWER;
     sim_slow_disk(host, 1);
-    sim_run(sim, 5 * ENV_S);
+    sim_run(sim, SECONDS(5));
     UNIT_TRUE(!rio_writing(node.rio));
     UNIT_UINT(node.received, 1); /* only after the write */
     UNIT_INT(node.last_received.type, RAFT_TIMEOUT_NOW);
     node.ticks = 0;
-    on_node(hasten, ENV_MS);
+    on_node(hasten, MILLISECONDS(1));
     UNIT_TRUE(node.ticks >= 1);
     /* libraft's clock is put forward for an election. A leader would then miss its quorum, which it
      * has not asked yet, and step down. */
     node.core.raft.state = RAFT_LEADER;
-    on_node(hasten, ENV_MS);
+    on_node(hasten, MILLISECONDS(1));
     UNIT_TRUE(!node.hastened);
     end();
 }
@@ -341,24 +341,24 @@ static void put_snapshot(struct node *n)
 static void nobody_stands_for_election_on_half_a_snapshot(void)
 {
     begin();
-    on_node(open_store, ENV_S);
-    on_node(put_snapshot, 10 * ENV_MS);
+    on_node(open_store, SECONDS(1));
+    on_node(put_snapshot, MILLISECONDS(10));
     UNIT_TRUE(node.rio->put.busy && !put_over);
     node.ticks = 0;
-    on_node(receive_timeout_now, 30 * ENV_MS);
-    on_node(hasten_now, ENV_MS);
+    on_node(receive_timeout_now, MILLISECONDS(30));
+    on_node(hasten_now, MILLISECONDS(1));
     UNIT_TRUE(!hastened);
     UNIT_TRUE(!put_over);
     UNIT_UINT(node.received, 0);
     UNIT_UINT(node.ticks, 0);
     sim_slow_disk(host, 1);
-    sim_run(sim, 20 * ENV_S);
+    sim_run(sim, SECONDS(20));
     UNIT_TRUE(put_over);
     UNIT_INT(put_status, 0);
     UNIT_UINT(rio_snapshot_index(node.rio), 10);
     UNIT_UINT(rio_last_index(node.rio), 10);
     UNIT_TRUE(node.ticks >= 1);
-    on_node(close_store, ENV_S);
+    on_node(close_store, SECONDS(1));
     UNIT_TRUE(!store);
     filelist_unref(install.files);
     end();
@@ -373,18 +373,18 @@ static void install_another(void *arg)
 static void one_snapshot_is_installed_at_a_time(void)
 {
     begin();
-    on_node(open_store, ENV_S);
+    on_node(open_store, SECONDS(1));
     node.core.raft.state = RAFT_FOLLOWER;
     UNIT_TRUE(rio_may_install(node.rio));
-    on_node(put_snapshot, 10 * ENV_MS);
+    on_node(put_snapshot, MILLISECONDS(10));
     UNIT_TRUE(node.rio->put.busy && !put_over);
     UNIT_TRUE(!rio_may_install(node.rio));
     UNIT_CHECK_FAILS(install_another, node.rio, "rio_may_install");
     sim_slow_disk(host, 1);
-    sim_run(sim, 20 * ENV_S);
+    sim_run(sim, SECONDS(20));
     UNIT_TRUE(put_over);
     UNIT_TRUE(rio_may_install(node.rio));
-    on_node(close_store, ENV_S);
+    on_node(close_store, SECONDS(1));
     filelist_unref(install.files);
     end();
 }
@@ -397,15 +397,15 @@ static void leave(struct node *n)
 static void who_is_about_to_end_takes_no_lead(void)
 {
     begin();
-    on_node(leave, ENV_MS);
+    on_node(leave, MILLISECONDS(1));
     node.ticks = 0;
-    on_node(receive_timeout_now, 100 * ENV_MS);
-    on_node(hasten, ENV_MS);
+    on_node(receive_timeout_now, MILLISECONDS(100));
+    on_node(hasten, MILLISECONDS(1));
     UNIT_TRUE(!node.hastened);
     UNIT_UINT(node.received, 0);
     UNIT_UINT(node.ticks, 0);
     node.core.raft.state = RAFT_LEADER; /* a node that leads already continues */
-    sim_run(sim, 100 * ENV_MS);
+    sim_run(sim, MILLISECONDS(100));
     UNIT_TRUE(node.ticks >= 3);
     end();
 }
@@ -459,15 +459,15 @@ static void ask_for_snapshot_and_close(struct node *n)
 static void a_close_waits_for_the_snapshot(void)
 {
     begin();
-    on_node(open_store, ENV_S);
-    on_node(put_snapshot, 10 * ENV_MS);
+    on_node(open_store, SECONDS(1));
+    on_node(put_snapshot, MILLISECONDS(10));
     sim_slow_disk(host, 1);
-    sim_run(sim, 20 * ENV_S);
+    sim_run(sim, SECONDS(20));
     UNIT_TRUE(put_over);
-    on_node(close_store, ENV_S);
+    on_node(close_store, SECONDS(1));
     filelist_unref(install.files);
     snapshots = finished = 0;
-    on_node(ask_for_snapshot_and_close, ENV_S);
+    on_node(ask_for_snapshot_and_close, SECONDS(1));
     UNIT_UINT(snapshots, 1);
     UNIT_UINT(finished, 1);
     UNIT_INT(finished_with, RAFT_CANCELED);
@@ -488,11 +488,11 @@ static void what_is_sent_never_fails(void)
     finished = 0;
     /* This message cannot be sent, and libraft is told that it was. libraft repeats lost messages
      * anyway, from the point that the member has reached. */
-    on_node(send_append, 10 * ENV_MS);
+    on_node(send_append, MILLISECONDS(10));
     UNIT_UINT(finished, 1);
     UNIT_INT(finished_with, 0);
     UNIT_UINT(node.sent, 1);
-    on_node(send_without_callback, 10 * ENV_MS);
+    on_node(send_without_callback, MILLISECONDS(10));
     UNIT_UINT(finished, 1);
     UNIT_UINT(node.sent, 2);
     end();
@@ -524,14 +524,14 @@ static void leader_gone(struct node *n)
 static void votes_are_heard_when_the_leader_is_gone(void)
 {
     begin();
-    on_node(receive_vote, ENV_MS);
+    on_node(receive_vote, MILLISECONDS(1));
     UNIT_TRUE(!disrupts);
-    on_node(leader_gone, ENV_MS);
-    on_node(receive_vote, ENV_MS);
+    on_node(leader_gone, MILLISECONDS(1));
+    on_node(receive_vote, MILLISECONDS(1));
     UNIT_TRUE(disrupts);
-    on_node(receive_heartbeat, ENV_MS);
-    UNIT_TRUE(rio_heard(node.rio) != 0);
-    on_node(receive_vote, ENV_MS);
+    on_node(receive_heartbeat, MILLISECONDS(1));
+    UNIT_TRUE(time_is_set(rio_heard(node.rio)));
+    on_node(receive_vote, MILLISECONDS(1));
     UNIT_TRUE(!disrupts);
     end();
 }
@@ -563,10 +563,10 @@ static void forget_members(struct node *n)
 static void a_standby_votes(void)
 {
     begin();
-    on_node(be_standby, ENV_MS);
-    on_node(receive_vote_as_standby, ENV_MS);
+    on_node(be_standby, MILLISECONDS(1));
+    on_node(receive_vote_as_standby, MILLISECONDS(1));
     UNIT_INT(role_at_vote, RAFT_VOTER);
-    on_node(forget_members, ENV_MS);
+    on_node(forget_members, MILLISECONDS(1));
     end();
 }
 
@@ -598,9 +598,9 @@ static void hear_many_and_a_member(struct node *n)
 static void who_is_no_member_any_more_gives_place(void)
 {
     begin();
-    on_node(be_standby, ENV_MS);
-    on_node(hear_many_and_a_member, ENV_MS);
-    on_node(forget_members, ENV_MS);
+    on_node(be_standby, MILLISECONDS(1));
+    on_node(hear_many_and_a_member, MILLISECONDS(1));
+    on_node(forget_members, MILLISECONDS(1));
     end();
 }
 
@@ -640,9 +640,9 @@ static bool something_was_sent(void *)
 static void restart(void)
 {
     sim_crash(host, SIM_POWER);
-    sim_run(sim, ENV_MS);
+    sim_run(sim, MILLISECONDS(1));
     sim_start(host, &program, &node);
-    sim_run(sim, 100 * ENV_MS);
+    sim_run(sim, MILLISECONDS(100));
 }
 
 static void check_vote(uint64_t term, uint64_t id)
@@ -657,16 +657,16 @@ static void a_vote_survives_in_either_copy(void)
 {
     for (uint64_t slot = 0; slot < 2; slot++) {
         begin();
-        on_node(vote_in_term_5, 100 * ENV_MS);
+        on_node(vote_in_term_5, MILLISECONDS(100));
         for (unsigned i = 0; i < 2; i++) {
             sim_crash(host, SIM_POWER);
-            sim_run(sim, ENV_MS);
+            sim_run(sim, MILLISECONDS(1));
             UNIT_INT(disk_flip(sim_host_disk(host), "/d/vote", (slot + i) % 2 * ENV_BLOCK + 21, 4),
                      0);
             restart();
             check_vote(5, 2);
         }
-        on_node(set_term_6, 100 * ENV_MS); /* a new term clears the vote */
+        on_node(set_term_6, MILLISECONDS(100)); /* a new term clears the vote */
         restart();
         check_vote(6, 0);
         end();
@@ -679,8 +679,8 @@ static void a_vote_leaves_when_it_is_stored(void)
     begin();
     uint64_t loop_calls = sim_loop_file_calls(host);
     sim_slow_disk(host, 1000);
-    on_node(grant_vote_in_term_7, ENV_MS);
-    UNIT_TRUE(sim_run_until(sim, something_was_sent, nullptr, 30 * ENV_S));
+    on_node(grant_vote_in_term_7, MILLISECONDS(1));
+    UNIT_TRUE(sim_run_until(sim, something_was_sent, nullptr, SECONDS(30)));
     UNIT_TRUE(node.last_sent.request_vote_result.vote_granted);
     UNIT_UINT(sim_loop_file_calls(host), loop_calls);
     sim_slow_disk(host, 1);

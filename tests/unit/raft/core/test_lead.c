@@ -24,9 +24,9 @@
 /* All times in ms. The second voter asks for votes 100 ms after the first one. More than half of
  * the elections must be over before that. */
 constexpr int SEEDS = 5;
-constexpr int DEAD_MOST_MS = 500;
-constexpr int DEAD_MEDIAN_MS = 90;
-constexpr int SILENT_MOST_MS = 1400;
+constexpr struct duration DEAD_MOST_TIME = MILLISECONDS(500);
+constexpr struct duration DEAD_MEDIAN_TIME = MILLISECONDS(90);
+constexpr struct duration SILENT_MOST_TIME = MILLISECONDS(1400);
 
 static struct world w;
 static unsigned failures;
@@ -62,8 +62,8 @@ static bool somebody_leads(struct world *world)
 static struct world_node *lead(uint64_t seed)
 {
     begin(seed, 3);
-    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
-    world_run(&w, 2 * ENV_S);
+    UNIT_REQUIRE(world_until(&w, somebody_leads, SECONDS(20)));
+    world_run(&w, SECONDS(2));
     struct world_node *leader = world_leader(&w);
     UNIT_REQUIRE(leader != nullptr);
     return leader;
@@ -99,11 +99,11 @@ static void a_killed_leader_is_replaced_at_once(void)
     for (uint64_t seed = unit_seed(); seed < unit_seed() + SEEDS; seed++) {
         size_t deposed = lead(seed)->number;
         w.deposed = deposed;
-        uint64_t since = sim_now(w.sim);
+        struct duration since = sim_now(w.sim);
         sim_crash(w.node_hosts[deposed], SIM_KILL);
-        UNIT_TRUE(world_until(&w, another_leads, DEAD_MOST_MS * ENV_MS));
-        soon += sim_now(w.sim) - since <= DEAD_MEDIAN_MS * ENV_MS;
-        printf("# %llu ms\n", (unsigned long long)((sim_now(w.sim) - since) / ENV_MS));
+        UNIT_TRUE(world_until(&w, another_leads, DEAD_MOST_TIME));
+        soon += time_le(time_sub(sim_now(w.sim), since), DEAD_MEDIAN_TIME);
+        printf("# %llu ms\n", (unsigned long long)duration_ms(time_sub(sim_now(w.sim), since)));
         end();
     }
     UNIT_TRUE(soon > SEEDS / 2);
@@ -123,9 +123,11 @@ static void a_silent_leader_is_replaced_after_an_election_timeout(void)
         w.deposed = deposed;
         cut_off(deposed, (deposed + 1) % 3);
         cut_off(deposed, (deposed + 2) % 3);
-        UNIT_TRUE(!world_until(&w, another_leads, (ELECTION_MS - 2 * HEARTBEAT_MS) * ENV_MS));
-        UNIT_TRUE(world_until(&w, another_leads,
-                              (SILENT_MOST_MS - ELECTION_MS + 2 * HEARTBEAT_MS) * ENV_MS));
+        UNIT_TRUE(!world_until(&w, another_leads,
+                               time_sub(ELECTION_TIME, duration_mul(HEARTBEAT_TIME, 2))));
+        UNIT_TRUE(world_until(
+            &w, another_leads,
+            time_add(time_sub(SILENT_MOST_TIME, ELECTION_TIME), duration_mul(HEARTBEAT_TIME, 2))));
         end();
     }
 }
@@ -139,7 +141,7 @@ static void one_link_that_is_cut_moves_nothing(void)
     size_t deposed = leader->number;
     w.deposed = deposed;
     cut_off(deposed, other(leader));
-    UNIT_TRUE(!world_until(&w, another_leads, 5 * ENV_S));
+    UNIT_TRUE(!world_until(&w, another_leads, SECONDS(5)));
     UNIT_UINT(cluster_term(leader->cluster), term);
     UNIT_TRUE(cluster_leading(leader->cluster));
     end();
@@ -177,7 +179,7 @@ static void contradict(size_t i, size_t leader)
                                      .leader_commit = raft->commit_index};
     sim_forget_words(w.node_hosts[i]);
     env_post(w.nodes[i].cluster->loop, &rogue.msg);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_TRUE(!sim_host_process(w.node_hosts[i]));
     UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "contradicts the one committed here") !=
               nullptr);
@@ -192,17 +194,17 @@ static void a_node_whose_raft_has_stopped_ends_and_the_others_go_on(void)
     /* entries after the checkpoint: a node whose checkpoint is contradicted does not start again */
     lead_is_moved(leader, third);
     lead_is_moved(third, leader);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     contradict(i, leader);
-    world_run(&w, 2 * ENV_S);
+    world_run(&w, SECONDS(2));
     UNIT_TRUE(world_leader(&w) && world_leader(&w)->number == leader);
     lead_is_moved(leader, third); /* the other two still commit entries */
     world_node_start(&w, i);
-    world_run(&w, 3 * ENV_S);
+    world_run(&w, SECONDS(3));
     lead_is_moved(third, i); /* the restarted node works too */
     w.deposed = i;
     contradict(i, i);
-    UNIT_TRUE(world_until(&w, another_leads, DEAD_MOST_MS * ENV_MS));
+    UNIT_TRUE(world_until(&w, another_leads, DEAD_MOST_TIME));
     end();
 }
 
@@ -272,15 +274,15 @@ static void followers_hear_of_a_commit_at_once(void)
 {
     constexpr int ROUNDS = 20;
     constexpr int LATE_MOST = 3;
-    constexpr int SOON_MS = 2;
+    constexpr struct duration SOON_TIME = MILLISECONDS(2);
     int late = 0;
     size_t leader = lead(unit_seed())->number;
     for (int i = 0; i < ROUNDS; i++) {
-        world_run(&w, 7 * ENV_MS + (uint64_t)i * ENV_MS);
+        world_run(&w, time_add(MILLISECONDS(7), MILLISECONDS(i)));
         give(&commit, leader, propose_now);
-        UNIT_REQUIRE(world_until(&w, is_committed, ENV_S));
+        UNIT_REQUIRE(world_until(&w, is_committed, SECONDS(1)));
         UNIT_INT(commit.status, 0);
-        late += !world_until(&w, all_have_applied, SOON_MS * ENV_MS);
+        late += !world_until(&w, all_have_applied, SOON_TIME);
     }
     UNIT_TRUE(late <= LATE_MOST);
     end();
@@ -292,10 +294,10 @@ static void a_read_waits_for_what_was_committed_before(void)
     for (size_t i = 0; i < 30; i++) {
         size_t node = i % 3;
         give(&commit, leader, propose_now);
-        UNIT_REQUIRE(world_until(&w, is_committed, ENV_S));
+        UNIT_REQUIRE(world_until(&w, is_committed, SECONDS(1)));
         uint64_t committed = w.nodes[leader].cluster->state->index;
         give(&reading, node, read_now);
-        UNIT_REQUIRE(world_until(&w, is_read, ENV_S));
+        UNIT_REQUIRE(world_until(&w, is_read, SECONDS(1)));
         UNIT_INT(reading.status, 0);
         UNIT_TRUE(w.nodes[node].cluster->state->index >= committed);
     }
@@ -303,7 +305,7 @@ static void a_read_waits_for_what_was_committed_before(void)
     cut_off(leader, (leader + 2) % 3);
     /* a leader that is cut off may have been replaced, so it must not answer */
     give(&reading, leader, read_now);
-    UNIT_REQUIRE(world_until(&w, is_read, 3 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, is_read, SECONDS(3)));
     UNIT_INT(reading.status, E_TIMEOUT);
     end();
 }
@@ -342,9 +344,9 @@ static bool ask(size_t asked, const char *statement)
     admin_sim_again(w.mover);
     sim_host_beside(w.tool2, w.node_hosts[asked]);
     admin_sim_start(w.mover);
-    bool in_time = world_until(&w, is_answered, 8 * ENV_S);
+    bool in_time = world_until(&w, is_answered, SECONDS(8));
     sim_crash(w.tool2, SIM_KILL);
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
     return in_time;
 }
 
@@ -390,7 +392,7 @@ static void transfer_to_who_is_not_there_is_refused(void)
     struct world_node *leader = lead(unit_seed());
     size_t to = other(leader), from = leader->number;
     sim_crash(w.node_hosts[to], SIM_KILL);
-    world_run(&w, 100 * ENV_MS);
+    world_run(&w, MILLISECONDS(100));
     UNIT_TRUE(transfer((from + 2) % 3, to));
     UNIT_TRUE(strstr(answer.error, "cannot lead now") != nullptr);
     UNIT_TRUE(transfer(from, from));
@@ -426,12 +428,12 @@ static void a_change_waits_for_the_first_entry_of_its_term(void)
         snprintf(statement, sizeof statement, "ALTER CLUSTER DEMOTE MEMBER %zu", from + 1);
         UNIT_TRUE(ask(from, statement));
         UNIT_STR(answer.error, "");
-        world_run(&w, 300 * ENV_MS);
+        world_run(&w, MILLISECONDS(300));
         UNIT_TRUE(world_leader(&w)->number == from &&
                   cluster_voters(world_leader(&w)->cluster) == 3);
         others[0]->leaving = others[1]->leaving = false;
         sim_crash(w.node_hosts[from], SIM_KILL);
-        UNIT_TRUE(world_until(&w, has_two_voters, 5 * ENV_S));
+        UNIT_TRUE(world_until(&w, has_two_voters, SECONDS(5)));
         end();
     }
 }
@@ -444,7 +446,7 @@ static void stranger_begin(void)
 {
     puppet = puppet_new(sim_host_new(w.sim, "stranger"), 2);
     puppet_start(puppet);
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
 }
 
 static void stranger_end(void)
@@ -457,7 +459,7 @@ static void stranger_end(void)
 static enum refusal hello(const struct message_hello *h, const char *words)
 {
     struct puppet_conn *c = puppet_hello(puppet, "node1:4307", h);
-    world_run(&w, 50 * ENV_MS);
+    world_run(&w, MILLISECONDS(50));
     UNIT_UINT(c->frames[MESSAGE_WELCOME] + c->frames[MESSAGE_REFUSAL], 1);
     /* A refused connection is closed. An admitted one may be closed too, if the real node 2 has
      * connected again. */
@@ -549,7 +551,7 @@ static void say_statement(struct puppet_conn *c, const char *text, const char *u
     buf_u32(&b, 7); /* connection */
     message_end(&b, 0);
     puppet_say(c, &b);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
 }
 
 /* A member forwards a statement, and claims that the client has all privileges. The leader must
@@ -568,7 +570,7 @@ static void a_member_cannot_claim_roles_for_a_client(void)
     /* otherwise the real node 2 would replace this connection */
     sim_crash(w.node_hosts[1], SIM_KILL);
     struct puppet_conn *c = puppet_hello(puppet, "node1:4307", &h);
-    world_run(&w, 50 * ENV_MS);
+    world_run(&w, MILLISECONDS(50));
     say_statement(c, "CREATE USER evil IDENTIFIED BY 'x'", "nobody",
                   ROLE_REPLICA | ROLE_MONITOR | ROLE_ADMIN);
     say_statement(c, "CREATE USER evil IDENTIFIED BY 'x'", "unknown",
@@ -595,7 +597,7 @@ static void a_member_is_held_to_what_it_had_before_all_were_restarted(void)
         struct message_hello h = good;
         UNIT_TRUE(good.last_stored > 2);
         /* what a node knows of the others is written every 5 s */
-        world_run(&w, killed ? 6 * ENV_S : ENV_S);
+        world_run(&w, killed ? SECONDS(6) : SECONDS(1));
         for (unsigned i = 0; i < 3; i++) {
             if (killed) {
                 sim_crash(w.node_hosts[i], SIM_POWER);
@@ -603,9 +605,9 @@ static void a_member_is_held_to_what_it_had_before_all_were_restarted(void)
                 sim_stop(w.node_hosts[i]);
             }
         }
-        UNIT_TRUE(world_until(&w, all_are_gone, 5 * ENV_S));
+        UNIT_TRUE(world_until(&w, all_are_gone, SECONDS(5)));
         world_node_start(&w, 0);
-        world_run(&w, 2 * ENV_S);
+        world_run(&w, SECONDS(2));
         stranger_begin();
         h.last_stored = good.last_stored - 2;
         UNIT_INT(hello(&h, "lost entries that it had acknowledged"), REFUSAL_SHORT_LOG);
@@ -621,7 +623,7 @@ static void a_member_is_held_to_what_it_had_before_all_were_restarted(void)
 static void a_cluster_that_is_not_formed_wants_the_same_list(void)
 {
     begin(unit_seed(), 1);
-    world_run(&w, 100 * ENV_MS);
+    world_run(&w, MILLISECONDS(100));
     stranger_begin();
     struct message_hello h = {.level = MESSAGE_LEVEL,
                               .from = 2,
@@ -645,7 +647,7 @@ static struct message_hello called_from(const char *address)
         .level = MESSAGE_LEVEL, .from = 2, .to = 1, .incarnation = 5, .cluster = "theirs"};
     snprintf(h.address, sizeof h.address, "%s", address);
     begin(unit_seed(), 1);
-    world_run(&w, 100 * ENV_MS);
+    world_run(&w, MILLISECONDS(100));
     stranger_begin();
     return h;
 }
@@ -672,11 +674,11 @@ static void who_is_called_from_another_address_asks_there(void)
     struct message_hello h = called_from("node2:4307");
     const struct formation *f = &w.nodes[0].cluster->formation;
     UNIT_INT(hello(&h, ""), 0);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_INT(f->phase, FORMATION_EMPTY);
     snprintf(h.address, sizeof h.address, "stranger:1");
     UNIT_INT(hello(&h, ""), 0);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_INT(f->phase, FORMATION_JOINING);
     stranger_end();
 }
@@ -693,7 +695,7 @@ static bool starts(size_t i, const char *cluster_verdicts)
     sim_forget_words(w.node_hosts[i]);
     world_node_start(&w, i);
     w.deposed = i;
-    bool gone = world_until(&w, one_is_gone, 3 * ENV_S);
+    bool gone = world_until(&w, one_is_gone, SECONDS(3));
     const char *said = sim_last_words(w.node_hosts[i]);
     if (gone && !strstr(said, cluster_verdicts)) {
         UNIT_STR(said, cluster_verdicts);
@@ -715,16 +717,16 @@ static void is_told_and_remembers(enum leaver who, const char *order, const char
              reason);
     if (who == AWAY) {
         sim_crash(w.node_hosts[i], SIM_POWER);
-        world_run(&w, 3 * ENV_S);
+        world_run(&w, SECONDS(3));
     }
     UNIT_TRUE(ask(asked, statement));
     UNIT_STR(answer.error, "");
     w.deposed = i;
     if (who == AWAY) {
-        world_run(&w, ENV_S);
+        world_run(&w, SECONDS(1));
         UNIT_TRUE(!starts(i, reason));
     }
-    UNIT_TRUE(world_until(&w, one_is_gone, 5 * ENV_S));
+    UNIT_TRUE(world_until(&w, one_is_gone, SECONDS(5)));
     UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), reason) != nullptr);
     UNIT_TRUE(!starts(i, remembered)); /* also while the others are running */
     for (size_t k = 0; k < 3; k++) {
@@ -792,11 +794,11 @@ static void its_own_log_is_believed_when_that_is_committed(void)
         }
     }
     env_post(r.c->loop, &r.msg);
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
     UNIT_REQUIRE(sim_host_process(w.node_hosts[i]) != nullptr);
     r.committed = true;
     env_post(r.c->loop, &r.msg);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     UNIT_TRUE(!sim_host_process(w.node_hosts[i]));
     UNIT_TRUE(strstr(sim_last_words(w.node_hosts[i]), "was removed from cluster") != nullptr);
     UNIT_TRUE(!starts(i, "the node does not start: /data: node"));
@@ -824,7 +826,7 @@ static void a_late_answer_to_a_pre_vote_changes_nothing(void)
     struct late_answer late = {.msg.run = late_answer_comes, .c = leader->cluster};
     uint64_t term = cluster_term(late.c);
     env_post(late.c->loop, &late.msg);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_UINT(cluster_term(late.c), term);
     UNIT_TRUE(cluster_leading(late.c));
     end();
@@ -848,7 +850,7 @@ static bool remembers(enum refusal why, bool of_its_cluster)
     }
     w.nodes[k].cluster =
         nullptr; /* the process on this host is not a node of the simulated world */
-    world_run(&w, ENV_MS);
+    world_run(&w, MILLISECONDS(1));
     puppet_start(puppet);
     UNIT_TRUE(!starts(i, text));
     sim_crash(w.node_hosts[k], SIM_KILL);
@@ -895,10 +897,10 @@ static void many_who_refuse_a_node_end_it_once(void)
 {
     struct claims claims = {.msg.run = claims_come};
     begin_with(1, unit_seed(), 1);
-    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
+    UNIT_REQUIRE(world_until(&w, somebody_leads, SECONDS(20)));
     claims.daemon = sim_process_get(sim_host_process(w.node_hosts[0]));
     env_post(w.nodes[0].cluster->loop, &claims.msg);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_UINT(claims.ends, 1);
     end();
 }
@@ -923,8 +925,8 @@ static void the_lead_moves_during_a_change(void)
         snprintf(statement, sizeof statement, "ALTER CLUSTER DEMOTE MEMBER %zu",
                  (from + 2) % 3 + 1);
         UNIT_TRUE(ask(from, statement));
-        open += world_until(&w, change_is_open, 100 * ENV_MS);
-        world_run(&w, (seed - unit_seed()) * ENV_MS);
+        open += world_until(&w, change_is_open, MILLISECONDS(100));
+        world_run(&w, MILLISECONDS(seed - unit_seed()));
         lead_is_moved(from, (from + 1) % 3);
         end();
     }
@@ -940,16 +942,16 @@ static void a_standby_gives_up_a_silent_leader(void)
     size_t from = lead(unit_seed())->number, i = (from + 1) % 3;
     snprintf(statement, sizeof statement, "ALTER CLUSTER DEMOTE MEMBER %zu", i + 1);
     UNIT_TRUE(ask(from, statement));
-    UNIT_TRUE(world_until(&w, has_two_voters, 5 * ENV_S));
-    world_run(&w, ENV_S);
+    UNIT_TRUE(world_until(&w, has_two_voters, SECONDS(5)));
+    world_run(&w, SECONDS(1));
     cut_off(i, from);
     cut_off(i, (i + 1) % 3);
-    world_run(&w, (ELECTION_MS - 2 * HEARTBEAT_MS) * ENV_MS);
+    world_run(&w, time_sub(ELECTION_TIME, duration_mul(HEARTBEAT_TIME, 2)));
     UNIT_TRUE(!w.nodes[i].cluster->rio->leader_gone);
-    world_run(&w, 4 * HEARTBEAT_MS * ENV_MS);
+    world_run(&w, duration_mul(HEARTBEAT_TIME, 4));
     UNIT_TRUE(w.nodes[i].cluster->rio->leader_gone);
     sim_heal_all(w.sim);
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_TRUE(!w.nodes[i].cluster->rio->leader_gone);
     UNIT_UINT(world_leader(&w)->number, from);
     end();
@@ -998,15 +1000,15 @@ static void begin_replacing(uint64_t seed)
     for (unsigned i = 0; i < 3; i++) {
         world_node_start(&w, i);
     }
-    UNIT_REQUIRE(world_until(&w, somebody_leads, 20 * ENV_S));
-    world_run(&w, 2 * ENV_S);
+    UNIT_REQUIRE(world_until(&w, somebody_leads, SECONDS(20)));
+    world_run(&w, SECONDS(2));
     if (world_leader(&w)->number != 1) {
         lead_is_moved(0, 1);
     }
     sim_crash(w.node_hosts[2], SIM_POWER);
     w.nodes[2].id = 0; /* not a member any more */
     w.nodes[3].id = w.nodes[3].config.id = 3;
-    world_run(&w, ENV_S);
+    world_run(&w, SECONDS(1));
     UNIT_TRUE(ask(1, "ALTER CLUSTER REPLACE MEMBER 3 'node4:4307'"));
     UNIT_STR(answer.error, "");
 }
@@ -1028,12 +1030,12 @@ static void a_replaced_member_is_added_after_its_removal_is_committed(void)
         world_node_start(&w, 3);
         UNIT_REQUIRE(!three_is_added(&w));
         uint64_t removal = core_uncommitted_change(c->core);
-        if (removal && !world_until(&w, three_is_added, 600 * ENV_MS)) {
+        if (removal && !world_until(&w, three_is_added, MILLISECONDS(600))) {
             const struct member_plan *p = state_members_plan(&c->state->members, 3);
             open += core_uncommitted_change(c->core) && cluster_claimed_incarnation(c, p);
         }
         sim_heal_all(w.sim);
-        UNIT_REQUIRE(world_until(&w, three_is_added, 20 * ENV_S));
+        UNIT_REQUIRE(world_until(&w, three_is_added, SECONDS(20)));
         UNIT_TRUE(core_commit(c->core) >= removal);
         UNIT_TRUE(!configuration_find(&c->core->raft.configuration_committed, 3));
         UNIT_INT(cluster_server(c, 3)->role, RAFT_SPARE);
@@ -1052,8 +1054,8 @@ static void begin_with_old_machine(uint64_t seed)
 {
     begin_replacing(seed);
     world_node_start(&w, 3);
-    UNIT_REQUIRE(world_until(&w, replaced_and_settled, 20 * ENV_S));
-    world_run(&w, ENV_S);
+    UNIT_REQUIRE(world_until(&w, replaced_and_settled, SECONDS(20)));
+    world_run(&w, SECONDS(1));
 }
 
 static void a_replaced_directory_does_not_vote(void)
@@ -1067,15 +1069,15 @@ static void a_replaced_directory_does_not_vote(void)
             sim_crash(w.node_hosts[i], SIM_POWER);
         }
         sim_heal_all(w.sim);
-        world_run(&w, ENV_S);
+        world_run(&w, SECONDS(1));
         sim_forget_words(w.node_hosts[2]);
         world_node_start(&w, 0);
         world_node_start(&w, 2);
-        UNIT_TRUE(!world_until(&w, the_first_leads, 10 * ENV_S));
+        UNIT_TRUE(!world_until(&w, the_first_leads, SECONDS(10)));
         UNIT_TRUE(strstr(sim_last_words(w.node_hosts[2]), "was replaced: this data directory") !=
                   nullptr);
         world_node_start(&w, 3);
-        UNIT_TRUE(world_until(&w, leader_has_user, 5 * ENV_S));
+        UNIT_TRUE(world_until(&w, leader_has_user, SECONDS(5)));
         end();
     }
 }
@@ -1110,7 +1112,7 @@ static void idle_members_say_little(void)
     constexpr int EVENTS_MOST = 3000;
     lead(unit_seed());
     uint64_t before = sim_events(w.sim);
-    world_run(&w, SECONDS * ENV_S);
+    world_run(&w, SECONDS(SECONDS));
     uint64_t a_second = (sim_events(w.sim) - before) / SECONDS;
     UNIT_TRUE(a_second < EVENTS_MOST);
     UNIT_TRUE(a_second > 100);
@@ -1128,7 +1130,7 @@ static void a_row_of_commits_needs_few_messages(void)
     uint64_t before = sim_events(w.sim);
     for (int i = 0; i < ROUNDS; i++) {
         give(&commit, leader, propose_now);
-        UNIT_REQUIRE(world_until(&w, is_committed, ENV_S));
+        UNIT_REQUIRE(world_until(&w, is_committed, SECONDS(1)));
     }
     uint64_t each = (sim_events(w.sim) - before) / ROUNDS;
     UNIT_TRUE(each < EVENTS_MOST);
@@ -1175,7 +1177,7 @@ static void bytes_for_a_silent_member_are_bounded(void)
     struct env_msg msg = {.run = offer_many_entries};
     sim_cut(w.sim, leader->host, w.node_hosts[other(leader)]);
     env_post(leader->cluster->loop, &msg);
-    world_run(&w, 10 * ENV_MS);
+    world_run(&w, MILLISECONDS(10));
     size_t pending = peers_pending(leader->cluster->peers, other(leader) + 1);
     UNIT_TRUE(pending >= PEERS_PENDING_MAX / 2 && pending < PEERS_PENDING_MAX);
     end();

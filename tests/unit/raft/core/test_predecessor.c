@@ -59,7 +59,7 @@ static bool leads_after_a_minute(const char *address)
     struct node n = {.address = address};
     struct sim *sim = sim_new(unit_seed());
     sim_start(sim_host_new(sim, "a"), &program, &n);
-    sim_run(sim, 60 * ENV_S);
+    sim_run(sim, SECONDS(60));
     bool leads = core_leads(n.core);
     UNIT_UINT(core_id(n.core), 1);
     sim_free(sim);

@@ -392,7 +392,7 @@ static void an_offer_that_is_too_large_is_refused(void)
  * begin again: the fetch must continue where it was, even if a newer offer has come meanwhile. */
 static void a_disk_that_rests_begins_nothing_anew(void)
 {
-    constexpr int LONG_S = 30;
+    constexpr struct duration LONG_TIME = SECONDS(30);
     struct rig r;
     rig_open_with(&r, "rests", 64);
     offer(&r);
@@ -411,7 +411,7 @@ static void a_disk_that_rests_begins_nothing_anew(void)
     }
     UNIT_TRUE(r.most <= 24); /* pieces that are asked for at a time, of 64 */
     offer_of(&r, INDEX + 1);
-    for (uint64_t end = env_now(r.loop) + LONG_S * ENV_S; env_now(r.loop) < end;) {
+    for (struct instant end = env_after(r.loop, LONG_TIME); time_lt(env_now(r.loop), end);) {
         UNIT_REQUIRE(test_env_step(r.loop));
     }
     UNIT_UINT(r.n_waiting, 0);
@@ -702,13 +702,14 @@ static void set_rate(struct rig *r, const char *rate)
  * change to the newer offer. */
 static void a_rate_keeps_no_newer_offer_waiting(void)
 {
-    constexpr int LONG_S = 120;
+    constexpr struct duration LONG_TIME = SECONDS(120);
     struct rig r;
     bool taken = false;
     rig_open_with(&r, "waiting", 64);
     set_rate(&r, "2000000");
     offer(&r);
-    for (uint64_t end = env_now(r.loop) + LONG_S * ENV_S; env_now(r.loop) < end && !taken;) {
+    for (struct instant end = env_after(r.loop, LONG_TIME);
+         time_lt(env_now(r.loop), end) && !taken;) {
         if (!r.n_waiting) {
             UNIT_REQUIRE(test_env_step(r.loop));
             continue;
@@ -734,18 +735,19 @@ static uint64_t ms_with(const char *rate)
     if (rate) {
         set_rate(&r, rate);
     }
-    uint64_t begin = env_now(r.loop);
+    struct instant begin = env_now(r.loop);
     offer(&r);
     for (unsigned i = 0; i < STEPS && !r.whole; i++) {
         if (r.n_waiting) {
             struct question question = take_question(&r);
             answer_rightly(&r, &question);
         }
-        for (uint64_t next = env_now(r.loop) + 40 * ENV_MS; env_now(r.loop) < next && !r.whole;) {
+        for (struct instant next = env_after(r.loop, MILLISECONDS(40));
+             time_lt(env_now(r.loop), next) && !r.whole;) {
             (void)test_env_step(r.loop);
         }
     }
-    uint64_t ms = (env_now(r.loop) - begin) / ENV_MS;
+    uint64_t ms = duration_ms(env_since(r.loop, begin));
     UNIT_TRUE(all_is_here(&r));
     rig_close(&r);
     return ms;
@@ -881,7 +883,8 @@ static void a_complete_fetch_ends_when_the_log_has_caught_up(void)
     run(&r, answer_rightly);
     UNIT_TRUE(r.whole && fetch_progress(r.fetch).active);
     r.here->index = INDEX;
-    for (uint64_t end = env_now(r.loop) + ENV_S; r.fetching && env_now(r.loop) < end;) {
+    for (struct instant end = env_after(r.loop, SECONDS(1));
+         r.fetching && time_lt(env_now(r.loop), end);) {
         (void)test_env_step(r.loop);
     }
     UNIT_TRUE(!fetch_progress(r.fetch).active && !r.fetching);

@@ -33,7 +33,7 @@ constexpr int OTHER = 3;
 constexpr int TERM = 7;
 constexpr int FIRST_INDEX = 100;
 constexpr int WAITING_MAX = 256;
-constexpr int STALL_S = 6; /* s; longer than fetch.c waits for anything */
+constexpr struct duration STALL_TIME = SECONDS(6); /* s; longer than fetch.c waits for anything */
 
 struct bytes {
     const uint8_t *data;
@@ -430,7 +430,7 @@ static void offer(struct rig *r, uint64_t leader)
 
 static void time_passes(struct rig *r)
 {
-    for (uint64_t end = env_now(r->loop) + STALL_S * ENV_S; env_now(r->loop) < end;) {
+    for (struct instant end = env_after(r->loop, STALL_TIME); time_lt(env_now(r->loop), end);) {
     }
 }
 

@@ -12,7 +12,7 @@ constexpr int FILE_MB = 1000;
 struct rig {
     struct fetch_trend trend;
     struct state *state;
-    uint64_t now;
+    struct instant now;
 };
 
 static void begin_file(struct state *s)
@@ -37,7 +37,7 @@ static void run(struct rig *r, unsigned seconds, unsigned fetched, unsigned writ
         }
         fetch_trend_add_piece(&r->trend, r->now, (size_t)fetched * MB);
         r->state->file.size += (uint64_t)written * MB;
-        r->now += ENV_S;
+        r->now = time_add(r->now, SECONDS(1));
     }
 }
 
@@ -48,13 +48,13 @@ static uint32_t seconds_for(const struct rig *r, uint64_t megabytes)
 
 static void the_remaining_time_follows_both_rates(void)
 {
-    struct rig r = {.state = state_new(), .now = ENV_S};
+    struct rig r = {.state = state_new(), .now = instant_from_ns(duration_ns(SECONDS(1)))};
     UNIT_UINT(seconds_for(&r, 1000), 0);
     run(&r, 100, 250, 100);
     UNIT_UINT(seconds_for(&r, 5000000), 5000000 / 150 + 1);
     UNIT_TRUE(!fetch_trend_gains_little(&r.trend, r.now));
 
-    r.now += 100 * ENV_S; /* the next fetch has nothing to do with this one */
+    r.now = time_add(r.now, SECONDS(100)); /* the next fetch has nothing to do with this one */
     run(&r, 100, 110, 100);
     UNIT_UINT(seconds_for(&r, 1000), 101);
     UNIT_TRUE(fetch_trend_gains_little(&r.trend, r.now));
@@ -63,7 +63,7 @@ static void the_remaining_time_follows_both_rates(void)
 
 static void a_node_that_loses_ground_says_so(void)
 {
-    struct rig r = {.state = state_new(), .now = ENV_S};
+    struct rig r = {.state = state_new(), .now = instant_from_ns(duration_ns(SECONDS(1)))};
     run(&r, 5, 50, 100);
     UNIT_TRUE(seconds_for(&r, 1000) != UINT32_MAX);
     run(&r, 20, 50, 100);

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-constexpr int PAUSE_MS = 300;
+constexpr struct duration PAUSE = MILLISECONDS(300);
 constexpr int MEMBERS = 2;
 
 static const char *const addresses[MEMBERS] = {"node1:1", "node2:1"};
@@ -31,7 +31,7 @@ static void start(struct sim_process *, struct env *env, void *)
 {
     struct join_options o = {.loop = env,
                              .request = {.id = 5, .incarnation = 7, .level = MESSAGE_LEVEL},
-                             .pause_ms = PAUSE_MS,
+                             .pause = PAUSE,
                              .n = MEMBERS};
     memcpy(o.addresses, addresses, sizeof addresses);
     t.join = join_open(&o, answered, nullptr);
@@ -83,9 +83,9 @@ static void questions_have_a_pause_between_them(void)
 {
     for (enum join_verdict v = JOIN_WAIT; v <= JOIN_NO; v++) {
         begin(v, v, 0);
-        sim_run(t.sim, PAUSE_MS / 2 * ENV_MS);
+        sim_run(t.sim, duration_div(PAUSE, 2));
         UNIT_UINT(t.answers[v], 1);
-        sim_run(t.sim, 10 * PAUSE_MS * ENV_MS);
+        sim_run(t.sim, duration_mul(PAUSE, 10));
         UNIT_TRUE(t.answers[v] >= 9 && t.answers[v] <= 11);
         UNIT_UINT(t.members[0]->n + t.members[1]->n, t.answers[v]);
         end();
@@ -97,7 +97,7 @@ static void questions_have_a_pause_between_them(void)
 static void the_leader_is_asked_next(void)
 {
     begin(JOIN_WAIT, JOIN_YES, 2);
-    sim_run(t.sim, PAUSE_MS / 2 * ENV_MS);
+    sim_run(t.sim, duration_div(PAUSE, 2));
     UNIT_UINT(t.answers[JOIN_WAIT], 1);
     UNIT_UINT(t.answers[JOIN_YES], 1);
     end();
@@ -108,7 +108,7 @@ static void the_leader_is_asked_next(void)
 static void a_leader_without_an_address_is_waited_for(void)
 {
     begin(JOIN_WAIT, JOIN_WAIT, 4);
-    sim_run(t.sim, 10 * PAUSE_MS * ENV_MS);
+    sim_run(t.sim, duration_mul(PAUSE, 10));
     UNIT_TRUE(t.answers[JOIN_WAIT] >= 9 && t.answers[JOIN_WAIT] <= 11);
     end();
 }

@@ -106,7 +106,7 @@ static void report(struct env_timer *timer)
 {
     struct side *s = CONTAINER_OF(timer, struct side, timer);
     struct buf b;
-    env_timer_start(timer, ENV_S);
+    env_timer_start(timer, SECONDS(1));
     frame(&b, MESSAGE_REPORT, 10);
     (void)peers_send(s->peers, 2, &b);
     buf_free(&b);
@@ -122,7 +122,7 @@ static void start(struct sim_process *process, struct env *env, void *arg)
     UNIT_INT(env_addr_parse("0.0.0.0:1", 0, &addr, &em), 0);
     UNIT_INT(peers_open(env, &addr, &tls, &handler, s, &s->peers, &em), 0);
     env_timer_open(env, &s->timer, report);
-    env_timer_start(&s->timer, ENV_S);
+    env_timer_start(&s->timer, SECONDS(1));
     peers_set(s->peers, 2, "b:1");
 }
 
@@ -159,7 +159,7 @@ static void begin(enum puppet_manner manner, bool there)
     puppet->manner = manner;
     if (there) {
         puppet_start(puppet);
-        sim_run(sim, ENV_MS);
+        sim_run(sim, MILLISECONDS(1));
     }
     sim_start(host_a, &program, &side);
 }
@@ -196,7 +196,7 @@ static void do_act(void)
 {
     act.msg.run = run_act;
     env_post(side.env, &act.msg);
-    sim_run(sim, ENV_MS);
+    sim_run(sim, MILLISECONDS(1));
 }
 
 static bool send_frame(uint64_t id, enum message_kind kind, size_t n)
@@ -227,7 +227,7 @@ static struct puppet_conn *visit(void)
 {
     struct message_hello hello = {.level = MESSAGE_LEVEL, .from = 2, .to = 1, .incarnation = 1};
     struct puppet_conn *c = puppet_hello(puppet, "a:1", &hello);
-    sim_run(sim, 10 * ENV_MS);
+    sim_run(sim, MILLISECONDS(10));
     UNIT_UINT(c->frames[MESSAGE_WELCOME], 1);
     return c;
 }
@@ -238,20 +238,20 @@ static void it_connects_and_speaks(void)
 {
     struct buf b;
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(is_up());
     UNIT_UINT(side.welcomed, 1);
     UNIT_STR(peers_trouble(side.peers, 2), "");
     UNIT_TRUE(send_frame(2, MESSAGE_APPEND, 1000));
     UNIT_TRUE(!send_frame(3, MESSAGE_APPEND, 1000)); /* there is no such peer */
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_UINT(puppet_newest(puppet)->frames[MESSAGE_APPEND], 1);
     UNIT_UINT(puppet_newest(puppet)->hello.from, 1);
     UNIT_UINT(puppet_newest(puppet)->hello.to, 2);
     struct puppet_conn *c = visit();
     frame(&b, MESSAGE_VOTE, 5);
     puppet_say(c, &b);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_UINT(side.messages, 1);
     UNIT_TRUE(!c->closed);
     end();
@@ -262,10 +262,10 @@ static void it_connects_and_speaks(void)
 static void an_answer_can_be_the_wrong_one(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     snprintf(side.reason, sizeof side.reason, "not the one");
     sim_reset(sim, host_a, host_b);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(!is_up());
     UNIT_UINT(side.welcomed, 1);
     UNIT_STR(peers_trouble(side.peers, 2), "not the one");
@@ -276,11 +276,11 @@ static void an_answer_can_be_the_wrong_one(void)
 static void after_a_reset_it_connects_at_once(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     for (unsigned i = 1; i <= 5; i++) {
         UNIT_TRUE(is_up());
         sim_reset(sim, host_a, host_b);
-        sim_run(sim, 10 * ENV_MS);
+        sim_run(sim, MILLISECONDS(10));
         UNIT_UINT(puppet_taken(puppet), i + 1);
         UNIT_TRUE(is_up());
     }
@@ -291,21 +291,21 @@ static void after_a_reset_it_connects_at_once(void)
 static void who_hangs_up_is_called_less_and_less_often(void)
 {
     begin(PUPPET_HANGS_UP, true);
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     size_t n = puppet_taken(puppet);
     UNIT_TRUE(n >= 15 && n <= 60);
-    UNIT_TRUE(puppet->conns[1].at - puppet->conns[0].at <= 25 * ENV_MS);
+    UNIT_TRUE(time_le(time_sub(puppet->conns[1].at, puppet->conns[0].at), MILLISECONDS(25)));
     for (size_t i = n - 5; i + 1 < n; i++) {
-        uint64_t pause = puppet->conns[i + 1].at - puppet->conns[i].at;
-        UNIT_TRUE(pause >= 250 * ENV_MS && pause <= 510 * ENV_MS);
+        struct duration pause = time_sub(puppet->conns[i + 1].at, puppet->conns[i].at);
+        UNIT_TRUE(time_ge(pause, MILLISECONDS(250)) && time_le(pause, MILLISECONDS(510)));
     }
     UNIT_TRUE(!is_up());
     UNIT_TRUE(peers_trouble(side.peers, 2)[0]);
     puppet->manner = PUPPET_WELCOMES;
-    sim_run(sim, ENV_S);
+    sim_run(sim, SECONDS(1));
     UNIT_TRUE(is_up());
     sim_reset(sim, host_a, host_b); /* the next attempt comes at once again */
-    sim_run(sim, 10 * ENV_MS);
+    sim_run(sim, MILLISECONDS(10));
     UNIT_TRUE(is_up());
     end();
 }
@@ -315,7 +315,7 @@ static void who_hangs_up_is_called_less_and_less_often(void)
 static void a_visit_ends_the_pause(void)
 {
     begin(PUPPET_HANGS_UP, true);
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     puppet->manner = PUPPET_WELCOMES;
     size_t n = puppet_taken(puppet);
     visit();
@@ -327,14 +327,14 @@ static void a_visit_ends_the_pause(void)
 static void a_process_that_ended_is_told_of(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     visit();
     UNIT_UINT(side.gone, 0);
     sim_crash(host_b, SIM_KILL);
-    sim_run(sim, 10 * ENV_MS);
+    sim_run(sim, MILLISECONDS(10));
     UNIT_TRUE(side.gone >= 1);
     UNIT_TRUE(!is_up());
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     /* the owner is told again at each failed attempt to connect */
     UNIT_TRUE(side.gone >= 15 && side.gone <= 60);
     UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "refused") != nullptr);
@@ -344,25 +344,25 @@ static void a_process_that_ended_is_told_of(void)
 static void silence_breaks_a_connection_off(void)
 {
     begin(PUPPET_IS_SILENT, true);
-    sim_run(sim, 1200 * ENV_MS); /* it must be admitted within a second */
+    sim_run(sim, MILLISECONDS(1200)); /* it must be admitted within a second */
     UNIT_TRUE(puppet->conns[0].closed);
     UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "timed out, no answer") != nullptr);
     end();
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 10 * ENV_S);
+    sim_run(sim, SECONDS(10));
     UNIT_TRUE(is_up()); /* the peer answers the reports */
     UNIT_UINT(puppet_taken(puppet), 1);
     puppet->mute = true;
-    sim_run(sim, 4500 * ENV_MS);
+    sim_run(sim, MILLISECONDS(4500));
     UNIT_TRUE(puppet->conns[0].closed);
     UNIT_UINT(puppet_taken(puppet), 2); /* opened again at once */
     end();
     begin(PUPPET_WELCOMES, true); /* the puppet opens a connection and sends nothing on it */
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     struct puppet_conn *c = visit();
-    sim_run(sim, 5 * ENV_S);
+    sim_run(sim, SECONDS(5));
     UNIT_TRUE(!c->closed);
-    sim_run(sim, 2 * ENV_S);
+    sim_run(sim, SECONDS(2));
     UNIT_TRUE(c->closed);
     end();
 }
@@ -371,27 +371,27 @@ static void what_is_no_message_ends_the_connection(void)
 {
     struct buf b;
     begin(PUPPET_BABBLES, true);
-    sim_run(sim, 50 * ENV_MS);
+    sim_run(sim, MILLISECONDS(50));
     UNIT_TRUE(!is_up());
     UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "not Holdfast protocol") != nullptr);
     end();
     begin(PUPPET_REFUSES, true);
-    sim_run(sim, 50 * ENV_MS);
+    sim_run(sim, MILLISECONDS(50));
     UNIT_TRUE(side.refused >= 1);
     UNIT_STR(side.refusal.text, "not today");
     UNIT_STR(peers_trouble(side.peers, 2), "it refused the connection: not today");
     end();
     begin(PUPPET_WELCOMES, true);
     puppet->id = 3; /* the node that answers is not the expected one */
-    sim_run(sim, 50 * ENV_MS);
+    sim_run(sim, MILLISECONDS(50));
     UNIT_TRUE(!is_up());
     UNIT_TRUE(strstr(peers_trouble(side.peers, 2), "another member answers") != nullptr);
     end();
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     frame(&b, MESSAGE_APPEND, 5); /* on this connection only the real side may speak */
     puppet_say(puppet_newest(puppet), &b);
-    sim_run(sim, ENV_MS);
+    sim_run(sim, MILLISECONDS(1));
     UNIT_TRUE(puppet->conns[0].closed);
     end();
 }
@@ -400,23 +400,23 @@ static void what_is_no_message_ends_a_visit(void)
 {
     struct buf b;
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     struct puppet_conn *c = visit();
     frame(&b, MESSAGE_VOTE, 100);
     b.data[MESSAGE_HEAD + 50] ^= 1; /* a bit changes on the way */
     puppet_say(c, &b);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(c->closed);
     UNIT_UINT(side.messages, 0);
     frame(&b, MESSAGE_VOTE, 5); /* the first message is not a hello */
     c = puppet_call(puppet, "a:1", &b);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(c->closed);
     UNIT_UINT(side.messages, 0);
     snprintf(side.reason, sizeof side.reason, "not you");
     struct message_hello hello = {.level = MESSAGE_LEVEL, .from = 2, .to = 1, .incarnation = 1};
     c = puppet_hello(puppet, "a:1", &hello);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(c->closed);
     UNIT_STR(c->refusal.text, "not you");
     side.reason[0] = 0;
@@ -425,7 +425,7 @@ static void what_is_no_message_ends_a_visit(void)
     act.address = "b:no port";
     do_act();
     c = puppet_hello(puppet, "a:1", &hello);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(c->closed);
     UNIT_STR(c->refusal.text, "the cluster has an invalid address for node 3");
     UNIT_TRUE(is_up()); /* the connection to node 2 is not affected */
@@ -439,21 +439,21 @@ static void strangers_are_few_and_do_not_stay(void)
     struct puppet_conn *c[MANY];
     unsigned open = 0;
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     for (size_t i = 0; i < MANY; i++) {
         struct buf b;
         buf_init(&b, 1);
         c[i] = puppet_call(puppet, "a:1", &b);
-        sim_run(sim, 2 * ENV_MS);
+        sim_run(sim, MILLISECONDS(2));
     }
-    sim_run(sim, 100 * ENV_MS);
+    sim_run(sim, MILLISECONDS(100));
     for (size_t i = 0; i < MANY; i++) {
         open += !c[i]->closed;
     }
     UNIT_UINT(open, MOST);
     UNIT_TRUE(c[0]->closed && !c[MANY - 1]->closed); /* the oldest ones were closed */
     visit();                                         /* a member is admitted all the same */
-    sim_run(sim, 6 * ENV_S);
+    sim_run(sim, SECONDS(6));
     for (size_t i = 0; i < MANY; i++) {
         UNIT_TRUE(c[i]->closed);
     }
@@ -470,13 +470,13 @@ static void a_flood_pushes_out_only_its_own_connections(void)
                   *attacker = puppet_new(sim_host_new(sim, "d"), 4);
     puppet_start(newcomer);
     puppet_start(attacker);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     struct puppet_conn *slow = puppet_call(newcomer, "a:1", &nothing);
     for (size_t i = 0; i < sizeof flood / sizeof *flood; i++) {
-        sim_run(sim, 2 * ENV_MS);
+        sim_run(sim, MILLISECONDS(2));
         flood[i] = puppet_call(attacker, "a:1", &nothing);
     }
-    sim_run(sim, 100 * ENV_MS);
+    sim_run(sim, MILLISECONDS(100));
     UNIT_TRUE(flood[0]->closed && !slow->closed);
     end();
     puppet_free(newcomer);
@@ -487,7 +487,7 @@ static void a_flood_pushes_out_only_its_own_connections(void)
 static void a_newer_visit_replaces_the_older(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     struct puppet_conn *first = visit(), *second = visit();
     UNIT_TRUE(first->closed);
     UNIT_TRUE(!second->closed);
@@ -497,7 +497,7 @@ static void a_newer_visit_replaces_the_older(void)
 static void what_was_written_and_not_taken_is_known(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_UINT(peers_pending(side.peers, 2), 0);
     /* there is no connection, so nothing may be sent */
     UNIT_UINT(peers_pending(side.peers, 3), PEERS_PENDING_MAX);
@@ -507,7 +507,7 @@ static void what_was_written_and_not_taken_is_known(void)
     }
     UNIT_TRUE(peers_pending(side.peers, 2) >= PEERS_PENDING_MAX);
     sim_heal_all(sim);
-    sim_run(sim, ENV_S);
+    sim_run(sim, SECONDS(1));
     UNIT_UINT(peers_pending(side.peers, 2), 0);
     UNIT_UINT(puppet_newest(puppet)->frames[MESSAGE_APPEND], 8);
     end();
@@ -516,22 +516,22 @@ static void what_was_written_and_not_taken_is_known(void)
 static void another_address_is_called(void)
 {
     begin(PUPPET_WELCOMES, true);
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(is_up());
     set_address("b:1"); /* the same address: nothing happens */
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_UINT(puppet_taken(puppet), 1);
     set_address("b:2");
     UNIT_TRUE(!is_up());
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(puppet->conns[0].closed);
     UNIT_TRUE(!is_up());
     set_address("b:1");
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_TRUE(is_up());
     act.what = REMOVE;
     do_act();
-    sim_run(sim, 20 * ENV_MS);
+    sim_run(sim, MILLISECONDS(20));
     UNIT_STR(peers_trouble(side.peers, 2), "no member");
     UNIT_TRUE(puppet_newest(puppet)->closed);
     end();

@@ -9,7 +9,10 @@
 
 static struct audit_note note_by(enum audit_origin origin, const char *account, unsigned number)
 {
-    struct audit_note note = {.first = 1, .last = 1, .times = 1, .author.origin = origin};
+    struct audit_note note = {.first = wall_time_from_us(1),
+                              .last = wall_time_from_us(1),
+                              .times = 1,
+                              .author.origin = origin};
     snprintf(note.author.account, sizeof note.author.account, "%s", account);
     snprintf(note.text, sizeof note.text, "KILL %u", number);
     return note;
@@ -93,14 +96,14 @@ static void repetitions_are_counted_for_a_while(void)
     struct audit_note note = note_by(AUDIT_BY_JOB, "root@localhost", 7);
     note.repeats_s = 60;
     for (uint64_t second = 0; second < 90; second++) {
-        note.first = note.last = second * 1000000;
+        note.first = note.last = wall_time_from_s(second);
         audit_add(&audit, &note);
     }
     note.author.uid = 5;
     audit_add(&audit, &note);
     UNIT_REQUIRE(audit.n == 3);
     UNIT_UINT(audit_at(&audit, 0)->times, 60);
-    UNIT_UINT(audit_at(&audit, 0)->last, 59000000);
+    UNIT_UINT(wall_time_us(audit_at(&audit, 0)->last), 59000000);
     UNIT_UINT(audit_at(&audit, 1)->times, 30);
     audit_free(&audit);
 }

@@ -872,7 +872,8 @@ static void users_can_be_dropped(void)
     state_free(s);
 }
 
-static void alarm_entry(struct state *s, enum alarm_verb verb, uint64_t id, uint64_t wall, int want)
+static void alarm_entry(struct state *s, enum alarm_verb verb, uint64_t id, struct wall_time wall,
+                        int want)
 {
     struct entry_alarm a = {.verb = verb,
                             .alarm = {.id = id,
@@ -897,26 +898,27 @@ static void alarms_begin_end_and_are_read(void)
 {
     struct state *s = state_new(), *again;
     struct buf m;
-    alarm_entry(s, ALARM_BEGIN, 0, 1000, 0);
+    alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(1000), 0);
     UNIT_REQUIRE(s->n_alarms == 1 && state_alarm_open(s, ALARM_LOSS_WINDOW));
     UNIT_TRUE(state_alarm_open(s, ALARM_OTHER_CLIENT) == nullptr);
-    alarm_entry(s, ALARM_BEGIN, 0, 2000, 0); /* another leader has noticed the same */
+    alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(2000),
+                0); /* another leader has noticed the same */
     UNIT_UINT(s->n_alarms, 1);
     UNIT_UINT(s->alarms[0].id, 1);
-    UNIT_UINT(s->alarms[0].since, 1000);
-    alarm_entry(s, ALARM_ACKNOWLEDGE, 1, 0, 0);
+    UNIT_UINT(wall_time_us(s->alarms[0].since), 1000);
+    alarm_entry(s, ALARM_ACKNOWLEDGE, 1, WALL_TIME_NONE, 0);
     UNIT_TRUE(state_alarm(s, 1)->acknowledged);
-    alarm_entry(s, ALARM_END, 1, 5000, 0);
+    alarm_entry(s, ALARM_END, 1, wall_time_from_us(5000), 0);
     UNIT_TRUE(!state_alarm(s, 1)->acknowledged); /* nobody has acknowledged yet how it ended */
-    UNIT_UINT(state_alarm(s, 1)->until, 5000);
+    UNIT_UINT(wall_time_us(state_alarm(s, 1)->until), 5000);
     UNIT_STR(state_alarm(s, 1)->from, "u:1-5");
     UNIT_STR(state_alarm(s, 1)->to, "u:1-9");
     UNIT_STR(state_alarm(s, 1)->text, "over");
     UNIT_TRUE(state_alarm_open(s, ALARM_LOSS_WINDOW) == nullptr);
-    alarm_entry(s, ALARM_ACKNOWLEDGE, 1, 0, 0);
+    alarm_entry(s, ALARM_ACKNOWLEDGE, 1, WALL_TIME_NONE, 0);
     UNIT_TRUE(state_alarm(s, 1)->acknowledged);
-    alarm_entry(s, ALARM_ACKNOWLEDGE, 7, 0, E_CONTRADICTION);
-    alarm_entry(s, ALARM_BEGIN, 0, 6000, 0);
+    alarm_entry(s, ALARM_ACKNOWLEDGE, 7, WALL_TIME_NONE, E_CONTRADICTION);
+    alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(6000), 0);
     UNIT_UINT(s->alarms[1].id, 2);
     buf_init(&m, 64 << 20);
     state_encode(s, &m);
@@ -940,17 +942,19 @@ static void alarms_are_bounded(void)
 {
     struct state *s = state_new();
     for (uint64_t id = 1; id <= STATE_ALARMS_MAX; id++) {
-        alarm_entry(s, ALARM_BEGIN, 0, id, 0);
-        alarm_entry(s, ALARM_END, id, id, 0);
+        alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(id), 0);
+        alarm_entry(s, ALARM_END, id, wall_time_from_us(id), 0);
     }
-    alarm_entry(s, ALARM_ACKNOWLEDGE, 3, 0, 0);
+    alarm_entry(s, ALARM_ACKNOWLEDGE, 3, WALL_TIME_NONE, 0);
     UNIT_UINT(s->n_alarms, STATE_ALARMS_MAX);
-    alarm_entry(s, ALARM_BEGIN, 0, 100, 0); /* the alarm that was acknowledged makes room */
+    alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(100),
+                0); /* the alarm that was acknowledged makes room */
     UNIT_UINT(s->n_alarms, STATE_ALARMS_MAX);
     UNIT_TRUE(!state_alarm(s, 3) && state_alarm(s, 1) && state_alarm(s, STATE_ALARMS_MAX + 1));
     UNIT_UINT(s->dropped_alarms, 0);
-    alarm_entry(s, ALARM_END, STATE_ALARMS_MAX + 1, 101, 0);
-    alarm_entry(s, ALARM_BEGIN, 0, 102, 0); /* then the oldest one that is over; this is counted */
+    alarm_entry(s, ALARM_END, STATE_ALARMS_MAX + 1, wall_time_from_us(101), 0);
+    alarm_entry(s, ALARM_BEGIN, 0, wall_time_from_us(102),
+                0); /* then the oldest one that is over; this is counted */
     UNIT_TRUE(!state_alarm(s, 1) && state_alarm(s, 2));
     UNIT_UINT(s->dropped_alarms, 1);
     UNIT_UINT(s->n_alarms, STATE_ALARMS_MAX);
@@ -1182,9 +1186,10 @@ static void flood_with_alarms(enum alarm_kind kept, enum alarm_kind flood)
     struct buf b;
     for (size_t i = 0; i < 2 * STATE_ALARMS_MAX; i++) {
         buf_init(&b, ENTRY_MAX);
-        entry_put_alarm(
-            &b, &(struct entry_alarm){.verb = ALARM_BEGIN,
-                                      .alarm = {.kind = i ? flood : kept, .since = 1, .until = 1}});
+        entry_put_alarm(&b, &(struct entry_alarm){.verb = ALARM_BEGIN,
+                                                  .alarm = {.kind = i ? flood : kept,
+                                                            .since = wall_time_from_us(1),
+                                                            .until = wall_time_from_us(1)}});
         UNIT_INT(apply(s, &b, &e), 0);
     }
     UNIT_INT(s->alarms[0].kind, kept);

@@ -246,7 +246,7 @@ static void rig_run(struct rig *rig)
 {
     rig->alive = true;
     sim_start(rig->host, &rig_program, rig);
-    UNIT_TRUE(sim_run_until(rig->sim, is_gone, rig, 3600 * ENV_S));
+    UNIT_TRUE(sim_run_until(rig->sim, is_gone, rig, SECONDS(3600)));
 }
 
 static void rig_free(struct rig *rig)
@@ -428,7 +428,7 @@ static void vote_survives_crashes(void)
             sim_crash_after(b.host, rng_between(sim_rng(b.sim), 1, 40), SIM_POWER);
             b.alive = true;
             sim_start(b.host, &ballots_program, &b);
-            UNIT_TRUE(sim_run_until(b.sim, ballots_are_gone, &b, 3600 * ENV_S));
+            UNIT_TRUE(sim_run_until(b.sim, ballots_are_gone, &b, SECONDS(3600)));
         }
         UNIT_TRUE(!sim_failed(b.sim));
         UNIT_TRUE(b.opened > 0);

@@ -61,7 +61,7 @@ static void run(void (*body)(struct env *, struct sim_host *))
     struct stage stage = {.sim = sim_new(unit_seed()), .body = body};
     stage.host = sim_host_new(stage.sim, "a");
     sim_start(stage.host, &program, &stage);
-    UNIT_TRUE(sim_run_until(stage.sim, stage_over, &stage, 36000 * ENV_S));
+    UNIT_TRUE(sim_run_until(stage.sim, stage_over, &stage, SECONDS(36000)));
     sim_free(stage.sim);
 }
 
