@@ -325,7 +325,7 @@ static void cluster_asked(void *owner, uint64_t from, uint64_t ticket, struct cu
     view_unref(view);
 }
 
-static bool cluster_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_BYTES])
+[[nodiscard]] static bool cluster_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_BYTES])
 {
     const struct daemon *d = owner;
     return !d->stopping && d->serve && tokens_find_key(&d->control, id, key);
@@ -532,7 +532,7 @@ static struct env_addr address_for_replicas(const struct config *config)
     return addr;
 }
 
-static int open_parts(struct daemon *d, struct errmsg *em)
+[[nodiscard]] static int open_parts(struct daemon *d, struct errmsg *em)
 {
     const struct config *config = d->config;
     struct env_addr own = address_for_replicas(config);

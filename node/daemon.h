@@ -12,8 +12,8 @@ struct daemon;
 /* Opens all parts of the node, and begins to listen for clients. Call it before the loop runs: it
  * blocks while it reads files. `config` must outlive the daemon. After a failure, print the message
  * and end the process, without daemon_stop. */
-int daemon_start(struct env *env, const struct config *config, struct daemon **daemon,
-                 struct errmsg *em);
+[[nodiscard]] int daemon_start(struct env *env, const struct config *config, struct daemon **daemon,
+                               struct errmsg *em);
 /* Sets the function to call if this node cannot be part of its cluster. The reason has been logged,
  * and the function must end the process. It is never called while a function of this file is
  * running. Without such a function the process ends at once. */

@@ -160,7 +160,7 @@ static void take_drain_file(struct program *p)
     }
 }
 
-static int start_daemon(struct program *p, struct errmsg *em)
+[[nodiscard]] static int start_daemon(struct program *p, struct errmsg *em)
 {
     struct config *c = &p->config;
     LOCAL_STR(path) = mem_printf("%s/" NEW_CLUSTER_FILE, c->data_dir);
@@ -175,7 +175,7 @@ static int start_daemon(struct program *p, struct errmsg *em)
     return !rv && is_first && unlink(path) ? err_errno(em, errno, "cannot delete %s", path) : rv;
 }
 
-static int run_node(struct program *p)
+[[nodiscard]] static int run_node(struct program *p)
 {
     struct errmsg em;
     int lock = data_dir_lock(p->config.data_dir, true, &em);
@@ -210,7 +210,7 @@ static int run_node(struct program *p)
 }
 
 /* The first start makes the data directory. Until then its parent counts. */
-static int become_node_user(const struct config *config, struct errmsg *em)
+[[nodiscard]] static int become_node_user(const struct config *config, struct errmsg *em)
 {
     char parent[sizeof config->data_dir];
     parent_directory(config->data_dir, parent, sizeof parent);

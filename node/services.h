@@ -12,8 +12,8 @@
 void services_open(struct control *control);
 /* Opens the serving part, which runs its clients' statements with this control. *serve comes from
  * control_listen. If *serve is NULL, this function calls control_listen first. */
-int services_serve(struct control *control, struct store *store, struct view *view,
-                   struct serve **serve, struct errmsg *em);
+[[nodiscard]] int services_serve(struct control *control, struct store *store, struct view *view,
+                                 struct serve **serve, struct errmsg *em);
 
 void services_renew(struct control *control); /* call it every second */
 /* Handles a question of another node (cluster_handler.asked). `view` is this node's current

@@ -317,7 +317,7 @@ static const struct rio_handler rio_handler = {.turned = cluster_pump,
 
 /* Writes the first entry of the log: the configuration with all members. Its bytes are the same on
  * every node. */
-static int cluster_bootstrap(struct cluster *c, struct errmsg *em)
+[[nodiscard]] static int cluster_bootstrap(struct cluster *c, struct errmsg *em)
 {
     struct raft_configuration configuration;
     const struct formation *f = &c->formation;
@@ -335,8 +335,8 @@ static int cluster_bootstrap(struct cluster *c, struct errmsg *em)
               : 0;
 }
 
-static int cluster_open_parts(struct cluster *c, const struct cluster_options *o, const char *dir,
-                              struct errmsg *em)
+[[nodiscard]] static int cluster_open_parts(struct cluster *c, const struct cluster_options *o,
+                                            const char *dir, struct errmsg *em)
 {
     int rv = env_make_dir(c->loop, o->data_dir, "raft", em);
     rv = rv ? rv : rio_open(c->loop, dir, &rio_handler, c, &c->rio, em);
@@ -350,7 +350,7 @@ static int cluster_open_parts(struct cluster *c, const struct cluster_options *o
     return rv ? rv : cluster_losses_open(c, o->data_dir, em);
 }
 
-static int cluster_init_raft(struct cluster *c, struct errmsg *em)
+[[nodiscard]] static int cluster_init_raft(struct cluster *c, struct errmsg *em)
 {
     char address[FORMATION_ADDRESS + 32] = "";
     const struct formation_member *self = formation_find(c->formation.members, c->formation.n,
@@ -369,7 +369,7 @@ static int cluster_init_raft(struct cluster *c, struct errmsg *em)
 
 /* The cluster is formed, or an existing one has accepted this node: starts libraft. Before that,
  * writes the first entry if the cluster is new and the log is empty. */
-static int cluster_start_raft(struct cluster *c, struct errmsg *em)
+[[nodiscard]] static int cluster_start_raft(struct cluster *c, struct errmsg *em)
 {
     int rv = rio_is_empty(c->rio) && c->formation.phase != FORMATION_JOINED
                  ? cluster_bootstrap(c, em)
@@ -409,8 +409,8 @@ void cluster_refused(struct cluster *c, const char *text)
 }
 
 /* Checks that the file raft/cluster and the log belong together. */
-static int cluster_check_formation(struct cluster *c, const struct cluster_options *o,
-                                   struct errmsg *em)
+[[nodiscard]] static int cluster_check_formation(struct cluster *c, const struct cluster_options *o,
+                                                 struct errmsg *em)
 {
     if (c->formation.phase == FORMATION_JOINED && rio_last_index(c->rio)) {
         formation_formed(&c->formation);
@@ -431,8 +431,8 @@ static int cluster_check_formation(struct cluster *c, const struct cluster_optio
     return 0;
 }
 
-static int cluster_open_formation(struct cluster *c, const struct cluster_options *o,
-                                  const char *dir, struct errmsg *em)
+[[nodiscard]] static int cluster_open_formation(struct cluster *c, const struct cluster_options *o,
+                                                const char *dir, struct errmsg *em)
 {
     int rv = formation_open(o->loop, dir, o->id, o->incarnation ? o->incarnation : 1, o->initial,
                             o->n_initial, &c->formation, em);
@@ -445,7 +445,8 @@ static int cluster_open_formation(struct cluster *c, const struct cluster_option
 }
 
 /* Opens the parts that deal with other members, and the connections to them. */
-static int cluster_open_net(struct cluster *c, const struct cluster_options *o, struct errmsg *em)
+[[nodiscard]] static int cluster_open_net(struct cluster *c, const struct cluster_options *o,
+                                          struct errmsg *em)
 {
     struct env_addr listen = o->listen;
     for (size_t i = 0; i < o->n_initial && !listen.port; i++) {

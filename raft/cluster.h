@@ -241,8 +241,9 @@ struct cluster_handler {
 
 /* After a failure the process has to end with the message in `em`. Do not call cluster_close then:
  * *cluster is only partly open. */
-int cluster_open(const struct cluster_options *options, const struct cluster_handler *handler,
-                 void *owner, struct cluster **cluster, struct errmsg *em);
+[[nodiscard]] int cluster_open(const struct cluster_options *options,
+                               const struct cluster_handler *handler, void *owner,
+                               struct cluster **cluster, struct errmsg *em);
 
 /* Ends everything in order, frees the cluster, then calls closed(arg). All iterators and
  * subscribers of the store must have been closed before this call. */
@@ -280,7 +281,7 @@ bool cluster_needs_replacement(const struct cluster *cluster);
  * moved when leading(false) is called. If the transfer fails later, this node continues to lead,
  * and nobody is told. E_NOTLEADER, E_NOTFOUND (there is no such voter, or it is not reachable),
  * E_BUSY (another transfer is under way), E_IO (its disk hangs). */
-int cluster_transfer(struct cluster *cluster, uint64_t to);
+[[nodiscard]] int cluster_transfer(struct cluster *cluster, uint64_t to);
 /* A drained node leads only if no other voter can, and its reports tell the others that it is
  * drained. cluster_drain_for drains it for `duration` (0: ends that), independently of
  * cluster_drain. */
@@ -301,18 +302,19 @@ bool cluster_transferring(const struct cluster *cluster);
 
 /* Lets this node vote by what is left of its damaged log, although commits may be lost. Refused
  * unless that is all that an election waits for. */
-int cluster_accept_loss(struct cluster *cluster, bool dry_run, struct errmsg *em);
+[[nodiscard]] int cluster_accept_loss(struct cluster *cluster, bool dry_run, struct errmsg *em);
 
 /* On the leader: checks a plan for a member (`wish`: verb PLAN, id, goal, fresh, again, address).
  * Returns 0 and the entry to propose (*plan, for entry_put_member), or an error with a text for the
  * operator. Whichever node leads carries out the plan, step by step. cluster_infos tells what the
  * plan waits for. */
-int cluster_plan_member(const struct cluster *cluster, const struct entry_member *wish,
-                        struct entry_member *plan, struct errmsg *em);
+[[nodiscard]] int cluster_plan_member(const struct cluster *cluster,
+                                      const struct entry_member *wish, struct entry_member *plan,
+                                      struct errmsg *em);
 /* The same for a new voter at `address`, which gets the lowest id that was never used. plan->id 0:
  * the cluster expects a node there already, so there is nothing to propose. */
-int cluster_plan_newcomer(const struct cluster *cluster, const char *address,
-                          struct entry_member *plan, struct errmsg *em);
+[[nodiscard]] int cluster_plan_newcomer(const struct cluster *cluster, const char *address,
+                                        struct entry_member *plan, struct errmsg *em);
 /* the cluster's feature level (raft/core/message.h) */
 uint32_t cluster_level(const struct cluster *cluster);
 

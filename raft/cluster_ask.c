@@ -66,7 +66,7 @@ static void question_send(struct cluster *c, struct question *q)
 }
 
 /* The error with which the question ends now; 0: go on waiting. */
-static int question_status(const struct cluster *c, const struct question *q)
+[[nodiscard]] static int question_status(const struct cluster *c, const struct question *q)
 {
     bool over = time_ge(env_now(c->loop), q->until);
     if (q->frame.err) {

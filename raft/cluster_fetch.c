@@ -30,7 +30,7 @@ struct installing {
 
 /* ---- what raft/fetch/fetch.c asks for ---- */
 
-static bool cluster_fetch_send(void *owner, uint64_t peer, struct buf *frame)
+[[nodiscard]] static bool cluster_fetch_send(void *owner, uint64_t peer, struct buf *frame)
 {
     struct cluster *c = owner;
     return !c->closing && peers_pending(c->peers, peer) < SEND_MAX &&

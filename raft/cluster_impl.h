@@ -86,7 +86,7 @@ void cluster_on_formed(struct cluster *c);
 void cluster_refused(struct cluster *c, const char *text);
 /* Like cluster_transfer, for a certain voter. It also works while this term's NOOP is not applied
  * yet, which never happens if this node's disk hangs. */
-int cluster_begin_transfer(struct cluster *c, uint64_t to);
+[[nodiscard]] int cluster_begin_transfer(struct cluster *c, uint64_t to);
 /* Schedules a call on the loop that reacts to changes in libraft and proposes queued entries. */
 void cluster_pump_later(struct cluster *c);
 /* Called each second, before this node sends its reports. */
@@ -131,7 +131,8 @@ void cluster_snapshot_count(struct cluster *c, size_t n, const struct state_effe
  * if the cluster has become quiet. Call this while nothing is queued or in flight. */
 void cluster_snapshot_renew(struct cluster *c);
 /* Callbacks of libraft: the replicated state as bytes, and back. */
-int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs);
+[[nodiscard]] int cluster_snapshot_take(struct raft_fsm *fsm, struct raft_buffer *bufs[],
+                                        unsigned *n_bufs);
 int cluster_snapshot_restore(struct raft_fsm *fsm, struct raft_buffer *buf);
 
 /* members/members.c */
@@ -157,8 +158,8 @@ void cluster_admit_open(struct cluster *c);
 void cluster_admit_close(struct cluster *c);
 /* Once the cluster is formed: may the sender of this hello (the first message on a connection)
  * speak to us? False: `why` is filled in. */
-bool cluster_admit(const struct cluster *c, const struct message_hello *h,
-                   struct message_refusal *why);
+[[nodiscard]] bool cluster_admit(const struct cluster *c, const struct message_hello *h,
+                                 struct message_refusal *why);
 /* Another cluster has called this node as its member. Ends this node if it has formed a new cluster
  * alone, and that new cluster has no data yet. */
 void cluster_admit_claimed(struct cluster *c, const struct message_hello *h);
@@ -203,14 +204,15 @@ void cluster_join_invited(struct cluster *c, const char *address);
 void cluster_join_close(struct cluster *c);
 
 /* repair/start.c: makes the log writable and opens the store, whatever damage they have */
-int cluster_start_storage(struct cluster *c, const struct cluster_options *o, struct errmsg *em);
+[[nodiscard]] int cluster_start_storage(struct cluster *c, const struct cluster_options *o,
+                                        struct errmsg *em);
 
 /* repair/scrub.c */
 void cluster_scrub_open(struct cluster *c, const char *data_dir);
 void cluster_scrub_close(struct cluster *c);
 void cluster_scrub_tick(struct cluster *c);
 /* Size and checksum of file number `at`, up to its last transaction. False: they are unknown. */
-bool cluster_file_facts(const struct cluster *c, size_t at, struct repair_file *file);
+[[nodiscard]] bool cluster_file_facts(const struct cluster *c, size_t at, struct repair_file *file);
 
 /* repair/refetch.c */
 void cluster_refetch_open(struct cluster *c, const char *data_dir);
@@ -219,7 +221,7 @@ void cluster_refetch_tick(struct cluster *c);
 void cluster_refetch_on_piece(struct cluster *c, uint64_t from, const struct message_piece *p);
 
 /* repair/lost_commits.c */
-int cluster_losses_open(struct cluster *c, const char *data_dir, struct errmsg *em);
+[[nodiscard]] int cluster_losses_open(struct cluster *c, const char *data_dir, struct errmsg *em);
 void cluster_losses_free(struct cluster *c);
 void cluster_losses_tick(struct cluster *c);
 void cluster_losses_applied(struct cluster *c); /* after each entry */
@@ -257,8 +259,9 @@ bool cluster_offers_is_returning(const struct cluster *c, uint64_t id, uint64_t 
 /* cluster_info.c */
 /* Member `i` of libraft's configuration; while there is none yet, of the list with which the
  * cluster is formed or joined (c->formation). False: there are fewer members. */
-bool cluster_member_at(const struct cluster *c, size_t i, struct formation_member *m);
-bool cluster_find_member(const struct cluster *c, uint64_t id, struct formation_member *m);
+[[nodiscard]] bool cluster_member_at(const struct cluster *c, size_t i, struct formation_member *m);
+[[nodiscard]] bool cluster_find_member(const struct cluster *c, uint64_t id,
+                                       struct formation_member *m);
 bool cluster_self_votes(const struct cluster *c);
 /* The member in libraft's configuration (NULL: there is none), and its incarnation (0: there is
  * none). */
@@ -346,7 +349,8 @@ const struct cluster_speed *cluster_speed_of(const struct cluster *c, uint64_t i
 struct majority_time {
     struct duration round_trip, stored;
 };
-bool cluster_majority_time(const struct cluster *c, uint64_t without, struct majority_time *time);
+[[nodiscard]] bool cluster_majority_time(const struct cluster *c, uint64_t without,
+                                         struct majority_time *time);
 bool cluster_is_clearly_faster(uint64_t us, uint64_t than_us);
 
 /* cluster_succession.c */
@@ -379,8 +383,8 @@ uint64_t flow_unstored(const struct cluster *c, uint64_t id);
 bool flow_is_behind(const struct cluster *c, uint64_t id);
 
 /* net.c: the connections to the other members */
-int net_open(struct cluster *c, const struct env_addr *listen, const struct peers_tls *tls,
-             struct errmsg *em);
+[[nodiscard]] int net_open(struct cluster *c, const struct env_addr *listen,
+                           const struct peers_tls *tls, struct errmsg *em);
 void net_close(struct cluster *c, void (*closed)(void *cluster));
 /* Call this when this node's log has its first entry. Stores that the cluster is formed, and tells
  * the other nodes. */
@@ -394,9 +398,10 @@ void net_members(struct cluster *c, const struct formation_member *members, size
 
 /* Sends a message of libraft, or drops it; `owner` is the struct cluster. */
 void net_send(void *owner, const struct raft_message *m);
-bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame);
+[[nodiscard]] bool net_send_frame(struct cluster *c, uint64_t id, struct buf *frame);
 /* The same for a frame in two parts (peers_send_parts). */
-bool net_send_parts(struct cluster *c, uint64_t id, struct buf *head, struct span rest);
+[[nodiscard]] bool net_send_parts(struct cluster *c, uint64_t id, struct buf *head,
+                                  struct span rest);
 void net_report(struct cluster *c, uint64_t id); /* sends a report at once; id 0: to all members */
 /* Fills in the ids of the reachable members, without this node; `owner` is the struct cluster. */
 size_t net_others(void *owner, uint64_t *ids, size_t max);

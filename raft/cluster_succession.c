@@ -119,7 +119,8 @@ static bool is_worse_for_service(const struct cluster_watch *other, const struct
 
 /* Fills in the next reachable voter from place *at on. False: there is none. Voters that are to be
  * removed or demoted do not count. */
-static bool successor_next(const struct cluster *c, unsigned *at, struct successor *out)
+[[nodiscard]] static bool successor_next(const struct cluster *c, unsigned *at,
+                                         struct successor *out)
 {
     static const struct cluster_speed unknown = {};
     const struct raft_configuration *members = core_members(c->core);

@@ -10,6 +10,7 @@
 /* Can this program read the log? `ours` is its feature level (FEATURE_LEVEL in
  * raft/core/message.h). Call it before libraft is started. E_VERSION: the log or the snapshot has a
  * higher level, or the cluster has not reached LEVEL_OLDEST. It writes nothing. */
-int level_check(struct rio *rio, const char *data_dir, uint32_t ours, struct errmsg *em);
+[[nodiscard]] int level_check(struct rio *rio, const char *data_dir, uint32_t ours,
+                              struct errmsg *em);
 
 #endif

@@ -484,7 +484,8 @@ static void net_on_peer_gone(void *owner, uint64_t id)
     }
 }
 
-static bool net_find_token_key(void *owner, const char *id, uint8_t key[TLS_PSK_BYTES])
+[[nodiscard]] static bool net_find_token_key(void *owner, const char *id,
+                                             uint8_t key[TLS_PSK_BYTES])
 {
     struct cluster *c = owner;
     return c->handler->token_key && c->handler->token_key(c->owner, id, key);

@@ -30,7 +30,7 @@ static void recover_free_log(struct recover *r)
     raft_configuration_close(&r->configuration);
 }
 
-static int recover_read_record(const struct wal_record *record, struct recover *r)
+[[nodiscard]] static int recover_read_record(const struct wal_record *record, struct recover *r)
 {
     struct state_effect effect;
     struct raft_configuration next;
@@ -54,7 +54,7 @@ static int recover_read_record(const struct wal_record *record, struct recover *
 
 /* Reads the snapshot and the entries after it. Entries that the snapshot covers are skipped:
  * configurations in them are older than the snapshot's own. */
-static int recover_read_log(struct recover *r, struct errmsg *em)
+[[nodiscard]] static int recover_read_log(struct recover *r, struct errmsg *em)
 {
     const struct snapshot *s = rio_snapshot(r->rio);
     const struct wal_found *found = rio_found(r->rio);
@@ -83,7 +83,7 @@ static int recover_read_log(struct recover *r, struct errmsg *em)
 /* ---- open and close ---- */
 
 /* Can this node become a new cluster? The error says why not. */
-static int recover_check(const struct recover *r, struct errmsg *em)
+[[nodiscard]] static int recover_check(const struct recover *r, struct errmsg *em)
 {
     const struct formation *f = &r->formation;
     const struct raft_server *me = configuration_find(&r->configuration, f->self);
@@ -184,7 +184,8 @@ int recover_force(struct recover *r, struct errmsg *em)
     return recover_finish(r->rio, &r->formation, em);
 }
 
-static int recover_put_configuration(uint64_t id, const char *address, struct wal_record *record)
+[[nodiscard]] static int recover_put_configuration(uint64_t id, const char *address,
+                                                   struct wal_record *record)
 {
     struct raft_configuration configuration;
     struct raft_buffer bytes = {};

@@ -32,16 +32,16 @@ struct recover {
 /* Reads the data directory of node `id`. A torn tail is cut, as at each start. E_INVALID: this node
  * cannot become a cluster, and em says why; `r` can be read, and has to be closed. After any other
  * failure there is nothing to close. */
-int recover_open(struct env *loop, const char *data_dir, uint64_t id, uint64_t incarnation,
-                 struct recover *r, struct errmsg *em);
+[[nodiscard]] int recover_open(struct env *loop, const char *data_dir, uint64_t id,
+                               uint64_t incarnation, struct recover *r, struct errmsg *em);
 void recover_close(struct recover *r);
 
 /* Decides durably that this node is a new cluster, and calls recover_finish. r->formation has the
  * new cluster's name then. A disk error ends the process. */
-int recover_force(struct recover *r, struct errmsg *em);
+[[nodiscard]] int recover_force(struct recover *r, struct errmsg *em);
 
 /* If recover_force has decided it, writes what is still missing in the log. Otherwise does
  * nothing. */
-int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em);
+[[nodiscard]] int recover_finish(struct rio *rio, struct formation *f, struct errmsg *em);
 
 #endif

@@ -43,7 +43,7 @@ struct cache_request {
 char *cache_block_path(const char *cache_dir, uint64_t era, const char *name, uint32_t block);
 char *cache_request_path(const char *cache_dir, const struct cache_request *request);
 /* Reads the name of a request. False: it is invalid. */
-bool cache_request_read(const char *file_name, struct cache_request *request);
+[[nodiscard]] bool cache_request_read(const char *file_name, struct cache_request *request);
 
 /* The number of blocks of a file, and the bytes that `count` of them have. */
 uint32_t cache_blocks(uint64_t size);

@@ -128,8 +128,8 @@ static void poll_soon(struct store_sub *sub)
 }
 
 /* The block at `path` is not in the cache. Returns the error for the iterator. */
-static int ask_for_block(struct cache_file *f, const char *path, uint32_t block, enum cache_use use,
-                         struct errmsg *em)
+[[nodiscard]] static int ask_for_block(struct cache_file *f, const char *path, uint32_t block,
+                                       enum cache_use use, struct errmsg *em)
 {
     const struct fileset_entry *end;
     struct filelist_file file;
@@ -174,8 +174,8 @@ static bool has_right_sum(struct env_file *file, uint64_t *n)
 }
 
 /* Opens a block or the index, which has *n bytes. */
-static int open_block(struct cache_file *f, uint32_t block, enum cache_use use,
-                      struct env_file **file, uint64_t *n, struct errmsg *em)
+[[nodiscard]] static int open_block(struct cache_file *f, uint32_t block, enum cache_use use,
+                                    struct env_file **file, uint64_t *n, struct errmsg *em)
 {
     struct env *env = f->sub->env;
     LOCAL_STR(path) = cache_block_path(f->sub->store->cache_dir, f->file->era, f->file->name,
@@ -195,7 +195,7 @@ static int open_block(struct cache_file *f, uint32_t block, enum cache_use use,
     return ask_for_block(f, path, block, use, em);
 }
 
-static int enter_block(struct cache_file *f, uint32_t block, struct errmsg *em)
+[[nodiscard]] static int enter_block(struct cache_file *f, uint32_t block, struct errmsg *em)
 {
     struct env_file *file;
     uint64_t n;
@@ -220,8 +220,8 @@ static int enter_block(struct cache_file *f, uint32_t block, struct errmsg *em)
 }
 
 /* After an error, *got bytes have been read all the same; see scan_window_load. */
-static int cache_pread(struct env_file *handle, void *data, size_t n, uint64_t at, size_t *got,
-                       struct errmsg *em)
+[[nodiscard]] static int cache_pread(struct env_file *handle, void *data, size_t n, uint64_t at,
+                                     size_t *got, struct errmsg *em)
 {
     struct cache_file *f = cache_file_of(handle);
     for (*got = 0; *got < n && at < f->size;) {
@@ -259,7 +259,7 @@ int cache_file_read_index(struct env_file *handle, struct buf *index, struct err
 
 /* ---- the file ---- */
 
-static int cache_size(struct env_file *handle, uint64_t *size, struct errmsg *)
+[[nodiscard]] static int cache_size(struct env_file *handle, uint64_t *size, struct errmsg *)
 {
     *size = cache_file_of(handle)->size;
     return 0;

@@ -15,6 +15,7 @@
 struct env_file *cache_file_open(struct store_sub *sub, struct fileset_file *file,
                                  struct env_file *before, bool needs_indexes);
 bool cache_file_is(struct env_file *handle); /* Is it from cache_file_open? NULL is allowed. */
-int cache_file_read_index(struct env_file *handle, struct buf *index, struct errmsg *em);
+[[nodiscard]] int cache_file_read_index(struct env_file *handle, struct buf *index,
+                                        struct errmsg *em);
 
 #endif

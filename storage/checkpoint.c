@@ -118,9 +118,9 @@ char *checkpoint_list_path(const char *binlog_dir, uint64_t list)
     return mem_printf("%s/files.%llu", binlog_dir, (unsigned long long)list);
 }
 
-static int checkpoint_load_list(const struct checkpoint *cp, const struct buf *data,
-                                struct filelist **files, struct filelist **later, bool *torn,
-                                struct errmsg *em)
+[[nodiscard]] static int checkpoint_load_list(const struct checkpoint *cp, const struct buf *data,
+                                              struct filelist **files, struct filelist **later,
+                                              bool *torn, struct errmsg *em)
 {
     if (data->len < cp->list_bytes) {
         return err_set(em, E_CORRUPT, "it has %zu bytes, but %llu according to the checkpoint",

@@ -44,34 +44,36 @@ void checkpoint_name_files(struct checkpoint *cp, uint64_t list, const struct fi
 
 void checkpoint_encode(const struct checkpoint *cp, struct buf *out);
 /* After an error (E_CORRUPT, E_VERSION) *cp is empty. */
-int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n, struct errmsg *em);
+[[nodiscard]] int checkpoint_decode(struct checkpoint *cp, const void *data, size_t n,
+                                    struct errmsg *em);
 
 /* Reads binlog_dir/checkpoint and the list file. `files` are the files that the checkpoint names.
  * `later` has these files too, followed by those that were created after the checkpoint. The caller
  * drops both references; they are NULL on error. *torn: the list file has more bytes at the end,
  * which cannot be read. E_NOTFOUND: there is no checkpoint. */
-int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *cp,
-                    struct filelist **files, struct filelist **later, bool *torn,
-                    struct errmsg *em);
+[[nodiscard]] int checkpoint_load(struct env *env, const char *binlog_dir, struct checkpoint *cp,
+                                  struct filelist **files, struct filelist **later, bool *torn,
+                                  struct errmsg *em);
 /* Writes the checkpoint durably. Before that, the list file must have all files that the checkpoint
  * names, durably too. */
-int checkpoint_save(struct env *env, const char *binlog_dir, const struct checkpoint *cp,
-                    struct errmsg *em);
+[[nodiscard]] int checkpoint_save(struct env *env, const char *binlog_dir,
+                                  const struct checkpoint *cp, struct errmsg *em);
 
 /* The path "binlog_dir/files.LIST". Free it with mem_free. */
 char *checkpoint_list_path(const char *binlog_dir, uint64_t list);
 
 /* Cuts the list file, if there is one, after the files that the checkpoint names. */
-int checkpoint_cut_list(struct env *env, const char *binlog_dir, const struct checkpoint *cp,
-                        struct errmsg *em);
+[[nodiscard]] int checkpoint_cut_list(struct env *env, const char *binlog_dir,
+                                      const struct checkpoint *cp, struct errmsg *em);
 
 /* Writes a new list file, durably. No checkpoint names it yet. */
-int checkpoint_put_list(struct env *env, const char *binlog_dir, uint64_t list,
-                        const struct filelist *files, struct errmsg *em);
+[[nodiscard]] int checkpoint_put_list(struct env *env, const char *binlog_dir, uint64_t list,
+                                      const struct filelist *files, struct errmsg *em);
 
 /* Appends the bytes of `files` from offset `had` on to the list file, durably. */
-int checkpoint_extend_list(struct env *env, const char *binlog_dir, uint64_t list, uint64_t had,
-                           const struct filelist *files, struct errmsg *em);
+[[nodiscard]] int checkpoint_extend_list(struct env *env, const char *binlog_dir, uint64_t list,
+                                         uint64_t had, const struct filelist *files,
+                                         struct errmsg *em);
 
 /* If rv is E_CORRUPT, adds to the text what the operator has to do. Returns rv. */
 int checkpoint_advise_replace(int rv, struct errmsg *em);

@@ -9,8 +9,8 @@
 #include "protocol/base/err.h"
 
 /* Both free `path`. A missing file or directory is not an error. */
-int dirs_unlink(struct env *env, char *path, struct errmsg *em);
-int dirs_sync(struct env *env, char *path, struct errmsg *em);
+[[nodiscard]] int dirs_unlink(struct env *env, char *path, struct errmsg *em);
+[[nodiscard]] int dirs_sync(struct env *env, char *path, struct errmsg *em);
 
 /* The directory "dir/ERA" of an era. Free it with mem_free. */
 char *dirs_era(const char *dir, uint64_t era);
@@ -19,20 +19,22 @@ char *dirs_file(const char *dir, uint64_t era, const char *name);
 /* The path "dir/base.index" of the text file that lists the names of an era's files. `name` is one
  * of these files. Free it with mem_free. */
 char *dirs_names_path(const char *dir, const char *name);
-int dirs_make_era(struct env *env, const char *dir, uint64_t era, struct errmsg *em);
+[[nodiscard]] int dirs_make_era(struct env *env, const char *dir, uint64_t era, struct errmsg *em);
 /* Syncs both directories of an era: binlog_dir/ERA and index_dir/ERA. */
-int dirs_sync_era(struct env *env, const char *binlog_dir, const char *index_dir, uint64_t era,
-                  struct errmsg *em);
+[[nodiscard]] int dirs_sync_era(struct env *env, const char *binlog_dir, const char *index_dir,
+                                uint64_t era, struct errmsg *em);
 
 /* Replaces a file as env_replace_file does. If the buffer has an error, returns that. */
-int dirs_replace(struct env *env, const char *path, const struct buf *content, struct errmsg *em);
+[[nodiscard]] int dirs_replace(struct env *env, const char *path, const struct buf *content,
+                               struct errmsg *em);
 
 /* The names in a directory; none if the directory is missing. */
 struct dirs_names {
     char **name;
     size_t n;
 };
-int dirs_list(struct env *env, const char *dir, struct dirs_names *names, struct errmsg *em);
+[[nodiscard]] int dirs_list(struct env *env, const char *dir, struct dirs_names *names,
+                            struct errmsg *em);
 void dirs_names_free(struct dirs_names *names);
 /* Declares a list of names that is freed at the end of its block. */
 #define LOCAL_NAMES(name) \

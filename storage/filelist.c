@@ -198,7 +198,7 @@ static void filelist_read_record(struct cur *c, struct record *r)
 }
 
 /* Counts "base.000099" up to "base.000100". Returns false if the new name is too long. */
-static bool count_up(char name[FILELIST_NAME_SIZE])
+[[nodiscard]] static bool count_up(char name[FILELIST_NAME_SIZE])
 {
     size_t n = strlen(name), at = n;
     while (at > 0 && name[at - 1] == '9') {
@@ -217,7 +217,7 @@ static bool count_up(char name[FILELIST_NAME_SIZE])
 }
 
 /* `name` has the name of the previous file. Replaces it by the name of this record's file. */
-static bool update_name(const struct record *r, char name[FILELIST_NAME_SIZE])
+[[nodiscard]] static bool update_name(const struct record *r, char name[FILELIST_NAME_SIZE])
 {
     if (r->flags & NEXT_NAME) {
         return count_up(name);
@@ -258,7 +258,7 @@ uint64_t filelist_bytes_from(const struct filelist *list, size_t from)
 
 /* Splits a name into "base." (*base is its length) and the number after it. Returns false if the
  * number is too long. */
-static bool split_file_name(const char *name, size_t *base, uint64_t *number)
+[[nodiscard]] static bool split_file_name(const char *name, size_t *base, uint64_t *number)
 {
     const char *dot = strrchr(name, '.');
     if (!dot || strlen(dot + 1) > 18) {
@@ -271,7 +271,7 @@ static bool split_file_name(const char *name, size_t *base, uint64_t *number)
 
 /* Does what n calls of count_up would. False: the name is unchanged, because its number is too
  * long. */
-static bool count_up_by(char name[FILELIST_NAME_SIZE], size_t n)
+[[nodiscard]] static bool count_up_by(char name[FILELIST_NAME_SIZE], size_t n)
 {
     size_t base;
     uint64_t number;
@@ -306,7 +306,7 @@ static struct filelist_place filelist_place_of(const struct filelist *list, size
 }
 
 /* Reads the next record. Returns false at the end of the list. */
-static bool filelist_next_record(struct filelist_place *at, struct record *r)
+[[nodiscard]] static bool filelist_next_record(struct filelist_place *at, struct record *r)
 {
     if (at->next == at->list->n) {
         return false;
@@ -322,7 +322,7 @@ static bool filelist_next_record(struct filelist_place *at, struct record *r)
 
 /* Moves a walk to a later file of the same part without reading the records between them. False:
  * their names are needed. */
-static bool filelist_skip_to(struct filelist_walk *w, size_t to)
+[[nodiscard]] static bool filelist_skip_to(struct filelist_walk *w, size_t to)
 {
     const struct part *part = w->place.list->parts[w->place.part];
     if (!part->counts || !count_up_by(w->file.name, to - w->place.next)) {
@@ -375,8 +375,8 @@ void filelist_get(const struct filelist *list, size_t at, struct filelist_file *
 
 /* Does this part of the list have a file of that name? If its files are numbered consecutively, the
  * number in the name tells where to look. */
-static bool part_find_name(const struct filelist *list, const struct part *part, const char *name,
-                           size_t *at)
+[[nodiscard]] static bool part_find_name(const struct filelist *list, const struct part *part,
+                                         const char *name, size_t *at)
 {
     struct filelist_file file;
     size_t base, wanted_base;
@@ -467,7 +467,7 @@ static void update_set(const struct record *r, struct buf *set)
 
 /* Reads the records of the files before number `end`. Afterwards `set` is the encoded GTID set of
  * the last of them. */
-static int read_sets(struct filelist_place *at, size_t end, struct buf *set)
+[[nodiscard]] static int read_sets(struct filelist_place *at, size_t end, struct buf *set)
 {
     struct record r;
     while (at->next < end && filelist_next_record(at, &r)) {
@@ -476,8 +476,9 @@ static int read_sets(struct filelist_place *at, size_t end, struct buf *set)
     return set->err;
 }
 
-static int decode_state(const struct filelist *list, size_t at, const struct buf *bytes,
-                        struct gtid_set **set, struct errmsg *em)
+[[nodiscard]] static int decode_state(const struct filelist *list, size_t at,
+                                      const struct buf *bytes, struct gtid_set **set,
+                                      struct errmsg *em)
 {
     struct cur c = cur_of(bytes->data, bytes->len);
     if (bytes->len == 0) {
@@ -537,9 +538,9 @@ void filelist_states_end(struct filelist_states *s)
 }
 
 /* Returns 1 if admits() accepts the GTID state before the file, 0 if not, or an error. */
-static int is_state_admitted(const struct filelist *list, size_t at,
-                             bool (*admits)(void *arg, const struct gtid_set *before), void *arg,
-                             struct errmsg *em)
+[[nodiscard]] static int is_state_admitted(const struct filelist *list, size_t at,
+                                           bool (*admits)(void *arg, const struct gtid_set *before),
+                                           void *arg, struct errmsg *em)
 {
     LOCAL_GTIDS(before) = nullptr;
     int rv = filelist_before(list, at, &before, em);
@@ -608,8 +609,8 @@ static void put_key(const struct addition *a, bool follows, struct buf *out)
 
 /* Writes a record that says what changed since the last file. Returns false if the new file should
  * rather get a complete record, which begins a new part of the list. */
-static bool put_change(const struct filelist *list, const struct addition *a, bool *next_name,
-                       struct buf *out)
+[[nodiscard]] static bool put_change(const struct filelist *list, const struct addition *a,
+                                     bool *next_name, struct buf *out)
 {
     const struct part *part = list->parts[list->n_parts - 1];
     struct filelist_file last;
@@ -780,7 +781,7 @@ static void loading_end_part(struct loading *l, const uint8_t *end)
 
 /* Adds the next record to the list that is being loaded. Returns false if the record is not valid
  * there. */
-static bool loading_add_record(struct loading *l, const struct record *r)
+[[nodiscard]] static bool loading_add_record(struct loading *l, const struct record *r)
 {
     bool key = r->flags & KEY, first = !l->begun, is_local = !(r->flags & (ARCHIVED | LOST));
     uint32_t sum = crc32c_of(l->list->sum, r->bytes, r->n_bytes);

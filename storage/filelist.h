@@ -67,8 +67,8 @@ struct filelist_kept {
 
 /* Makes a list whose oldest local file is number `at`, which must be local. E_CORRUPT: the list is
  * damaged. */
-int filelist_purge(const struct filelist *list, size_t at, struct filelist_kept kept,
-                   struct filelist **out, struct errmsg *em);
+[[nodiscard]] int filelist_purge(const struct filelist *list, size_t at, struct filelist_kept kept,
+                                 struct filelist **out, struct errmsg *em);
 
 size_t filelist_count(const struct filelist *list);
 size_t filelist_first_local(const struct filelist *list); /* the number of the oldest local file */
@@ -97,30 +97,32 @@ void filelist_get(const struct filelist *list, size_t at, struct filelist_file *
 
 /* The GTID state before file number `at`; the caller frees it. NULL: the state is empty. E_CORRUPT:
  * the list is damaged. */
-int filelist_before(const struct filelist *list, size_t at, struct gtid_set **before,
-                    struct errmsg *em);
+[[nodiscard]] int filelist_before(const struct filelist *list, size_t at, struct gtid_set **before,
+                                  struct errmsg *em);
 
 /* Finds the newest file of that name; era 0 means any era. */
-bool filelist_find(const struct filelist *list, uint64_t era, const char *name, size_t *at);
+[[nodiscard]] bool filelist_find(const struct filelist *list, uint64_t era, const char *name,
+                                 size_t *at);
 
 /* Like filelist_find, but finds only a local file. */
-bool filelist_find_local(const struct filelist *list, uint64_t era, const char *name, size_t *at);
+[[nodiscard]] bool filelist_find_local(const struct filelist *list, uint64_t era, const char *name,
+                                       size_t *at);
 
 /* The number of the first file of the newest era. The list must not be empty. */
 size_t filelist_newest_era(const struct filelist *list);
 
 /* Finds the first file after those of this era. */
-bool filelist_after_era(const struct filelist *list, uint64_t era, size_t *at);
+[[nodiscard]] bool filelist_after_era(const struct filelist *list, uint64_t era, size_t *at);
 /* Finds the first file of this era. */
-bool filelist_find_era(const struct filelist *list, uint64_t era, size_t *at);
+[[nodiscard]] bool filelist_find_era(const struct filelist *list, uint64_t era, size_t *at);
 
 /* Among the first `n` files, finds the newest one for which admits() accepts the GTID state before
  * it (NULL: empty). The search is fast if the states grow from file to file: then admits() accepts
  * all files before an accepted one too. If they do not grow, the result is an accepted file, but
  * perhaps not the newest one. E_NOTFOUND: no file is accepted. E_CORRUPT: the list is damaged. */
-int filelist_search(const struct filelist *list, size_t n,
-                    bool (*admits)(void *arg, const struct gtid_set *before), void *arg, size_t *at,
-                    struct errmsg *em);
+[[nodiscard]] int filelist_search(const struct filelist *list, size_t n,
+                                  bool (*admits)(void *arg, const struct gtid_set *before),
+                                  void *arg, size_t *at, struct errmsg *em);
 
 /* A place between two records; private to filelist.c. */
 struct filelist_place {
@@ -137,7 +139,7 @@ struct filelist_walk {
     struct filelist_place place;
 };
 void filelist_walk_begin(struct filelist_walk *walk, const struct filelist *list, size_t from);
-bool filelist_walk_next(struct filelist_walk *walk);
+[[nodiscard]] bool filelist_walk_next(struct filelist_walk *walk);
 
 /* Reads the GTID states before the files from number `from` on. filelist_states_next returns 1 and
  * the state before the next file, which the caller frees (NULL: none), 0 at the end of the list, or
@@ -148,8 +150,8 @@ struct filelist_states {
 };
 void filelist_states_begin(struct filelist_states *states, const struct filelist *list,
                            size_t from);
-int filelist_states_next(struct filelist_states *states, struct gtid_set **before,
-                         struct errmsg *em);
+[[nodiscard]] int filelist_states_next(struct filelist_states *states, struct gtid_set **before,
+                                       struct errmsg *em);
 void filelist_states_end(struct filelist_states *states);
 
 /* ---- bytes ---- */
@@ -162,6 +164,7 @@ void filelist_bytes(const struct filelist *list, size_t from, struct buf *out);
 
 /* Makes a list from the bytes that filelist_bytes has written. E_CORRUPT: a record is damaged; the
  * error names its offset. With `torn`, the list ends before the damaged record instead. */
-int filelist_load(const void *data, size_t n, bool torn, struct filelist **list, struct errmsg *em);
+[[nodiscard]] int filelist_load(const void *data, size_t n, bool torn, struct filelist **list,
+                                struct errmsg *em);
 
 #endif

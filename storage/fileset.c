@@ -75,8 +75,8 @@ void fileset_entry_drop(struct fileset_entry *entry)
     *entry = (struct fileset_entry){.file = nullptr};
 }
 
-static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
-                                struct fileset_entry *entry, struct errmsg *em)
+[[nodiscard]] static int fileset_unpack_entry(const struct fileset *fileset, size_t at,
+                                              struct fileset_entry *entry, struct errmsg *em)
 {
     struct filelist_file packed;
     struct gtid_set *before;

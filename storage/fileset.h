@@ -79,21 +79,22 @@ const struct fileset_entry *fileset_newest(const struct fileset *fileset);
 /* Fills *entry with file number `at`, counted from 0, oldest first. The caller drops the entry.
  * E_NOTFOUND: the list has no file with this number. E_CORRUPT: the list of files is damaged. After
  * an error the entry is empty. */
-int fileset_at(const struct fileset *fileset, size_t at, struct fileset_entry *entry,
-               struct errmsg *em);
-int fileset_by_ordinal(const struct fileset *fileset, uint64_t ordinal, struct fileset_entry *entry,
-                       struct errmsg *em);
+[[nodiscard]] int fileset_at(const struct fileset *fileset, size_t at, struct fileset_entry *entry,
+                             struct errmsg *em);
+[[nodiscard]] int fileset_by_ordinal(const struct fileset *fileset, uint64_t ordinal,
+                                     struct fileset_entry *entry, struct errmsg *em);
 /* The size of a sealed file. Returns false if the file does not exist (any more) or is not
  * sealed. */
-bool fileset_sealed_size(const struct fileset *fileset, uint64_t ordinal, uint64_t *size);
+[[nodiscard]] bool fileset_sealed_size(const struct fileset *fileset, uint64_t ordinal,
+                                       uint64_t *size);
 /* Where a file is now. One that has left the list counts as FILE_LOST. */
 enum file_place fileset_place(const struct fileset *fileset, uint64_t ordinal);
 /* Finds a file by its name. With era 0, finds the newest file of that name. */
-int fileset_find(const struct fileset *fileset, uint64_t era, const char *name,
-                 struct fileset_entry *entry, struct errmsg *em);
+[[nodiscard]] int fileset_find(const struct fileset *fileset, uint64_t era, const char *name,
+                               struct fileset_entry *entry, struct errmsg *em);
 /* The oldest file of an era; era 0 means the newest era. */
-int fileset_first_of_era(const struct fileset *fileset, uint64_t era, struct fileset_entry *entry,
-                         struct errmsg *em);
+[[nodiscard]] int fileset_first_of_era(const struct fileset *fileset, uint64_t era,
+                                       struct fileset_entry *entry, struct errmsg *em);
 /* Releases the entry's file and empties the entry. An empty entry is allowed. */
 void fileset_entry_drop(struct fileset_entry *entry);
 
@@ -148,7 +149,7 @@ void store_unsubscribe(struct store_sub *sub, void (*left)(struct store_sub *sub
 /* Sets *entry and *offset to the end of what is visible: the newest visible file and the offset in
  * it. Returns false if nothing is visible. The function may replace sub->fileset by a newer one;
  * hold a reference if you still need the old one. */
-bool store_sub_visible_end(struct store_sub *sub, const struct fileset_entry **entry,
-                           uint64_t *offset);
+[[nodiscard]] bool store_sub_visible_end(struct store_sub *sub, const struct fileset_entry **entry,
+                                         uint64_t *offset);
 
 #endif

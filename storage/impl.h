@@ -248,32 +248,32 @@ constexpr int PURGE_NAMES_MAX = 1 << 30; /* max bytes of a text file with names 
 char *purge_list_names(const char *binlog_dir, const struct filelist *files, size_t *at,
                        struct buf *names);
 /* Writes the text file with the names (.index) of one era. *at changes as in purge_list_names. */
-int purge_names(struct env *env, const char *binlog_dir, const struct filelist *files, size_t *at,
-                struct errmsg *em);
+[[nodiscard]] int purge_names(struct env *env, const char *binlog_dir, const struct filelist *files,
+                              size_t *at, struct errmsg *em);
 
 /* Reads a list file that a newer one has replaced. *torn is set if its end is damaged. */
-int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list, struct filelist **old,
-                    bool *torn, struct errmsg *em);
+[[nodiscard]] int purge_load_list(struct env *env, const char *binlog_dir, uint64_t list,
+                                  struct filelist **old, bool *torn, struct errmsg *em);
 
 /* For the start of the daemon: finishes a purge that was interrupted after its checkpoint was
  * written. That checkpoint names the list file number `list`, with these files. *torn is set if the
  * old list has a damaged end: the files that were named there may still exist. */
-int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, bool *torn,
-                 struct errmsg *em);
+[[nodiscard]] int purge_resume(struct writer *w, uint64_t list, const struct filelist *files,
+                               bool *torn, struct errmsg *em);
 
 /* ---- trash.c ---- */
 
 /* Removes a purged file from binlog/, like dirs_unlink. Its space may become free a little later.
  */
-int trash_put(struct writer *w, const struct filelist_file *file, struct errmsg *em);
+[[nodiscard]] int trash_put(struct writer *w, const struct filelist_file *file, struct errmsg *em);
 void trash_resume(struct writer *w); /* deletes what an earlier process has left */
 void trash_close(struct writer *w);
 
 /* ---- writer_repair.c ---- */
 
 /* Creates the file if it is missing, and truncates or extends it to `size`. */
-int writer_restore_size(struct writer *w, uint64_t era, const char *path, uint64_t size,
-                        struct errmsg *em);
+[[nodiscard]] int writer_restore_size(struct writer *w, uint64_t era, const char *path,
+                                      uint64_t size, struct errmsg *em);
 void writer_begin_repair(struct writer *w, const struct fileset_file *file);
 void writer_end_repair(struct writer *w, const struct fileset_file *file);
 
@@ -282,13 +282,13 @@ void writer_end_repair(struct writer *w, const struct fileset_file *file);
 void writer_reset(struct writer *w, const struct store_job *job);
 /* Called on the loop when the daemon starts. Finishes a reset that was interrupted after its
  * checkpoint was written. `list` is the number of the list file that the checkpoint names. */
-int reset_resume(struct writer *w, uint64_t list, struct errmsg *em);
+[[nodiscard]] int reset_resume(struct writer *w, uint64_t list, struct errmsg *em);
 
 /* ---- writer_index.c: on the storage thread; when the daemon starts, on the loop ---- */
 
 /* Loads the index of the newest file and brings it to the state of the checkpoint. */
-int writer_index_resume(struct writer *w, const struct fileset_file *file,
-                        const struct checkpoint *cp, struct errmsg *em);
+[[nodiscard]] int writer_index_resume(struct writer *w, const struct fileset_file *file,
+                                      const struct checkpoint *cp, struct errmsg *em);
 /* Creates the index of a new file that begins with these bytes. */
 void writer_index_begin(struct writer *w, const struct fileset_file *file, const uint8_t *bytes,
                         size_t n);
@@ -309,7 +309,7 @@ void writer_index_close(struct writer *w);
 /* Asks for a new index of this sealed file. Call it on an env that has a subscription: all
  * subscribers that are not paused are woken when the index exists or cannot be made. Asking twice
  * is fine. Returns false if an earlier attempt has failed, mostly because the file is damaged. */
-bool rebuild_ask(struct store *store, struct fileset_file *file, uint64_t size);
+[[nodiscard]] bool rebuild_ask(struct store *store, struct fileset_file *file, uint64_t size);
 /* The same on the storage thread, even if an earlier attempt has failed. */
 void rebuild_again(struct store *store, struct fileset_file *file, uint64_t size);
 void rebuild_drop_all(struct writer *w);
@@ -318,7 +318,8 @@ void rebuild_drop_all(struct writer *w);
 
 /* Brings the binlog files to the state of the checkpoint. *files is the list of files that the
  * checkpoint names; the caller drops the reference. */
-int recover(struct writer *w, struct checkpoint *cp, struct filelist **files, struct errmsg *em);
+[[nodiscard]] int recover(struct writer *w, struct checkpoint *cp, struct filelist **files,
+                          struct errmsg *em);
 
 /* ---- damage.c ---- */
 
@@ -339,8 +340,9 @@ void writer_install(struct writer *w, const struct install *in);
 /* Makes a file set of these files. `old` is NULL when the store opens. Otherwise it is the file set
  * from before fetched files were put in place. Then `files` may lack the oldest files of `old`, or
  * all of them, and may have newer ones. The newest file of `old` may have become longer. */
-int fileset_load(const char *binlog_dir, const struct fileset *old, const struct filelist *files,
-                 struct fileset **out, struct errmsg *em);
+[[nodiscard]] int fileset_load(const char *binlog_dir, const struct fileset *old,
+                               const struct filelist *files, struct fileset **out,
+                               struct errmsg *em);
 struct fileset_file *fileset_file_new(const char *binlog_dir, uint64_t era, const char *name,
                                       const struct gtid_set *state_before);
 struct fileset_file *fileset_file_ref(struct fileset_file *file);
@@ -349,8 +351,8 @@ void fileset_file_unref(struct fileset_file *file);
  * the files, so that an iterator of the last old file does not continue with the first new one. */
 struct fileset *fileset_after_reset(const struct fileset *old);
 /* Makes the file set for after a purge; see filelist_purge. */
-int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kept,
-                  struct fileset **out, struct errmsg *em);
+[[nodiscard]] int fileset_purge(const struct fileset *old, size_t at, struct filelist_kept kept,
+                                struct fileset **out, struct errmsg *em);
 /* Makes a file set with one more file at the end. Takes over the caller's reference to `file`.
  * `size` and `sum` (CRC32C) are those of the file before the new one, which is complete now. */
 struct fileset *fileset_extend(const struct fileset *old, uint64_t size, uint32_t sum,

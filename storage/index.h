@@ -95,9 +95,10 @@ void index_builder_free(struct index_builder *b); /* NULL is allowed */
  *
  * Then give the bytes of the file from index_builder_at on, and the transaction ends after
  * index_builder_place. */
-struct index_builder *index_builder_load(const void *data, size_t n, uint64_t era, const char *name,
-                                         uint32_t step, uint32_t block, uint64_t limit,
-                                         uint64_t size, size_t *kept);
+[[nodiscard]] struct index_builder *index_builder_load(const void *data, size_t n, uint64_t era,
+                                                       const char *name, uint32_t step,
+                                                       uint32_t block, uint64_t limit,
+                                                       uint64_t size, size_t *kept);
 
 uint64_t index_builder_at(const struct index_builder *b); /* offset of the next byte to be given */
 /* offset in the binlog file to which the last index entry points (its place); 4 if there is none */
@@ -162,17 +163,19 @@ struct index_record {
 
 /* E_CORRUPT: damaged, or the index of another file. E_VERSION: the index has another format
  * version. */
-int index_walk_begin(struct index_walk *w, const void *data, size_t n, uint64_t era,
-                     const char *name, struct errmsg *em);
+[[nodiscard]] int index_walk_begin(struct index_walk *w, const void *data, size_t n, uint64_t era,
+                                   const char *name, struct errmsg *em);
 /* Returns 1 and the next record, 0 at the end of the index, or E_CORRUPT if the index is torn or
  * damaged. */
-int index_walk_next(struct index_walk *w, struct index_record *record, struct errmsg *em);
+[[nodiscard]] int index_walk_next(struct index_walk *w, struct index_record *record,
+                                  struct errmsg *em);
 /* Decodes the set of an ENTRY or GROUP into `set`, which is emptied first. */
-int index_record_set(const struct index_record *record, struct gtid_set *set, struct errmsg *em);
+[[nodiscard]] int index_record_set(const struct index_record *record, struct gtid_set *set,
+                                   struct errmsg *em);
 
 /* Checks that this is the complete index of a sealed file of `size` bytes; E_CORRUPT if not. */
-int index_check_sealed(const void *data, size_t n, uint64_t era, const char *name, uint64_t size,
-                       struct errmsg *em);
+[[nodiscard]] int index_check_sealed(const void *data, size_t n, uint64_t era, const char *name,
+                                     uint64_t size, struct errmsg *em);
 
 struct index_place {
     uint64_t offset; /* offset in the binlog file; 0: no place was found */
@@ -181,7 +184,8 @@ struct index_place {
 
 /* Checks that the index entry belongs to this file. E_CORRUPT: the bytes before place->offset do
  * not have the CRC place->tail. */
-int index_check_place(struct env_file *file, const struct index_place *place, struct errmsg *em);
+[[nodiscard]] int index_check_place(struct env_file *file, const struct index_place *place,
+                                    struct errmsg *em);
 
 /* Finds the last index entry that points to an offset at or below `limit`. Damage in the index
  * after that entry does not matter. */

@@ -397,7 +397,7 @@ struct buf *index_builder_out(struct index_builder *b)
 
 /* ---- going on ---- */
 
-static bool load_set(struct index_builder *b, const struct index_record *record)
+[[nodiscard]] static bool load_set(struct index_builder *b, const struct index_record *record)
 {
     if (record->flavour == FLAVOUR_NONE) {
         return true;
@@ -413,8 +413,8 @@ static bool load_set(struct index_builder *b, const struct index_record *record)
 /* Takes over an entry of the existing index. If it is the last of a group, also takes the record
  * with the group's GTIDs that must follow. Returns false if the index can only be continued before
  * this entry. */
-static bool load_entry(struct index_builder *b, struct index_walk *w,
-                       const struct index_record *entry, uint64_t limit)
+[[nodiscard]] static bool load_entry(struct index_builder *b, struct index_walk *w,
+                                     const struct index_record *entry, uint64_t limit)
 {
     struct index_record sum;
     if (w->place > limit ||

@@ -55,10 +55,10 @@ struct install_context {
 };
 
 /* Calls each() for the eras that have a directory in fetch/, with its path. */
-static int each_era(const struct install_context *p,
-                    int (*each)(const struct install_context *p, uint64_t era, const char *dir,
-                                struct errmsg *em),
-                    struct errmsg *em)
+[[nodiscard]] static int each_era(const struct install_context *p,
+                                  int (*each)(const struct install_context *p, uint64_t era,
+                                              const char *dir, struct errmsg *em),
+                                  struct errmsg *em)
 {
     LOCAL_NAMES(names);
     LOCAL_STR(fetch) = mem_printf("%s/fetch", p->data_dir);
@@ -73,7 +73,8 @@ static int each_era(const struct install_context *p,
 
 /* ---- the mark ---- */
 
-static int sync_era(const struct install_context *p, uint64_t, const char *dir, struct errmsg *em)
+[[nodiscard]] static int sync_era(const struct install_context *p, uint64_t, const char *dir,
+                                  struct errmsg *em)
 {
     return env_sync_dir(p->env, dir, em);
 }
@@ -145,8 +146,8 @@ static bool install_names_file(const struct filelist *files, uint64_t era, const
 
 /* Unlinks the files in `dir`. Only the binlog files that p->files has at position p->from or later
  * stay, with their indexes. */
-static int keep_listed(const struct install_context *p, uint64_t era, const char *dir,
-                       struct errmsg *em)
+[[nodiscard]] static int keep_listed(const struct install_context *p, uint64_t era, const char *dir,
+                                     struct errmsg *em)
 {
     LOCAL_NAMES(names);
     enum fetched_kind kind;
@@ -177,8 +178,8 @@ int install_drop(struct env *env, const char *data_dir, struct errmsg *em)
 
 /* ---- putting in place ---- */
 
-static int move_file(const struct install_context *p, uint64_t era, const char *name, bool is_index,
-                     struct errmsg *em)
+[[nodiscard]] static int move_file(const struct install_context *p, uint64_t era, const char *name,
+                                   bool is_index, struct errmsg *em)
 {
     LOCAL_STR(from) = install_path(p->data_dir, era, name);
     LOCAL_STR(to) = dirs_file(is_index ? p->index_dir : p->binlog_dir, era, name);
@@ -189,15 +190,15 @@ static int move_file(const struct install_context *p, uint64_t era, const char *
 
 /* Creates the directory of a new era. After a crash the directory may exist without being durable,
  * so its parent is always synced. */
-static int make_era(const struct install_context *p, const char *dir, uint64_t era,
-                    struct errmsg *em)
+[[nodiscard]] static int make_era(const struct install_context *p, const char *dir, uint64_t era,
+                                  struct errmsg *em)
 {
     int rv = dirs_make_era(p->env, dir, era, em);
     return rv ? rv : env_sync_dir(p->env, dir, em);
 }
 
-static int move_era(const struct install_context *p, uint64_t era, const char *dir,
-                    struct errmsg *em)
+[[nodiscard]] static int move_era(const struct install_context *p, uint64_t era, const char *dir,
+                                  struct errmsg *em)
 {
     LOCAL_NAMES(names);
     enum fetched_kind kind;
@@ -224,8 +225,9 @@ struct tail {
     struct filelist_file file; /* as it will be */
 };
 
-static int tail_open(struct env *env, const char *data_dir, const struct filelist *old,
-                     const struct install *in, struct tail *tail, struct errmsg *em)
+[[nodiscard]] static int tail_open(struct env *env, const char *data_dir,
+                                   const struct filelist *old, const struct install *in,
+                                   struct tail *tail, struct errmsg *em)
 {
     size_t at, n = filelist_count(old);
     *tail = (struct tail){.bytes = nullptr};
@@ -244,8 +246,8 @@ static int tail_open(struct env *env, const char *data_dir, const struct filelis
 
 /* Copies the tail into its file from the offset `at` on, and syncs the file. Iterators may be
  * reading the bytes before `at`. A missing file is created, and is repaired later. */
-static int tail_append(struct env *env, const char *binlog_dir, const struct tail *tail,
-                       uint64_t at, struct errmsg *em)
+[[nodiscard]] static int tail_append(struct env *env, const char *binlog_dir,
+                                     const struct tail *tail, uint64_t at, struct errmsg *em)
 {
     LOCAL_FILE(file);
     LOCAL_STR(path) = dirs_file(binlog_dir, tail->file.era, tail->file.name);
@@ -262,8 +264,9 @@ static int tail_append(struct env *env, const char *binlog_dir, const struct tai
 
 /* Moves the files to their places, writes the new list of files and a checkpoint, then empties
  * fetch/. `list` is the number of the current list file; the new one gets the next number. */
-static int install_apply(struct env *env, const char *data_dir, const struct install *in,
-                         uint64_t list, struct checkpoint *cp, struct errmsg *em)
+[[nodiscard]] static int install_apply(struct env *env, const char *data_dir,
+                                       const struct install *in, uint64_t list,
+                                       struct checkpoint *cp, struct errmsg *em)
 {
     *cp = (struct checkpoint){.index = in->index, .boundary = in->boundary, .size = in->size};
     LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", data_dir);
@@ -328,8 +331,9 @@ void writer_install(struct writer *w, const struct install *in)
 }
 
 /* The file's index is removed, because it may have hashes of bytes that the tail replaces. */
-static int tail_resume(struct env *env, const char *data_dir, const struct filelist *old,
-                       uint64_t boundary, const struct install *in, struct errmsg *em)
+[[nodiscard]] static int tail_resume(struct env *env, const char *data_dir,
+                                     const struct filelist *old, uint64_t boundary,
+                                     const struct install *in, struct errmsg *em)
 {
     struct tail tail;
     LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", data_dir);

@@ -37,32 +37,35 @@ char *install_tail_path(const char *data_dir, uint64_t era, const char *name);
 
 /* A file is fetched either whole or as a tail. Removes what an earlier fetch has left of the other
  * kind. */
-int install_choose(struct env *env, const char *data_dir, uint64_t era, const char *name,
-                   bool is_tail, struct errmsg *em);
+[[nodiscard]] int install_choose(struct env *env, const char *data_dir, uint64_t era,
+                                 const char *name, bool is_tail, struct errmsg *em);
 
 /* Writes the index of a fetched file. The file must not change any more before it is installed. If
  * `index` is empty, removes the index. */
-int install_put_index(struct env *env, const char *data_dir, uint64_t era, const char *name,
-                      const struct buf *index, struct errmsg *em);
+[[nodiscard]] int install_put_index(struct env *env, const char *data_dir, uint64_t era,
+                                    const char *name, const struct buf *index, struct errmsg *em);
 
 /* Cleans the directories fetch/ERA. A file and its index stay only if the list `files` has that
  * file at position `from` or later. Otherwise files that are left from an earlier fetch could be
  * installed too. */
-int install_remove_others(struct env *env, const char *data_dir, const struct filelist *files,
-                          size_t from, struct errmsg *em);
+[[nodiscard]] int install_remove_others(struct env *env, const char *data_dir,
+                                        const struct filelist *files, size_t from,
+                                        struct errmsg *em);
 
 /* Makes the directories in fetch/ durable, then marks fetch/ as complete for this raft index. */
-int install_mark(struct env *env, const char *data_dir, uint64_t index, struct errmsg *em);
+[[nodiscard]] int install_mark(struct env *env, const char *data_dir, uint64_t index,
+                               struct errmsg *em);
 /* Reads the raft index that install_mark has stored; 0: fetch/ is not marked as complete. */
-int install_marked(struct env *env, const char *data_dir, uint64_t *index, struct errmsg *em);
+[[nodiscard]] int install_marked(struct env *env, const char *data_dir, uint64_t *index,
+                                 struct errmsg *em);
 
 /* For the start of the daemon: installs the files if the checkpoint is older than `install`,
  * otherwise only empties fetch/. */
-int install_resume(struct env *env, const char *data_dir, const struct install *install,
-                   struct errmsg *em);
+[[nodiscard]] int install_resume(struct env *env, const char *data_dir,
+                                 const struct install *install, struct errmsg *em);
 
 /* Removes the files in fetch/, beginning with fetch/ready, which marks them as complete. The
  * directories stay. */
-int install_drop(struct env *env, const char *data_dir, struct errmsg *em);
+[[nodiscard]] int install_drop(struct env *env, const char *data_dir, struct errmsg *em);
 
 #endif

@@ -80,8 +80,8 @@ void iterator_close_file(struct iterator *r)
 }
 
 /* Opens the bytes of a file, wherever they are now. */
-static int open_handle(struct iterator *r, struct fileset_file *file, struct env_file **handle,
-                       struct errmsg *em)
+[[nodiscard]] static int open_handle(struct iterator *r, struct fileset_file *file,
+                                     struct env_file **handle, struct errmsg *em)
 {
     const struct fileset_entry *end;
     uint64_t offset;
@@ -107,7 +107,8 @@ static int open_handle(struct iterator *r, struct fileset_file *file, struct env
 /* Loads into r->held the GTIDs that the cluster had when the era of the file began: the state
  * before the era's first file. If that file was purged, takes the state before the oldest file that
  * is left. */
-static int iterator_load_held(struct iterator *r, struct fileset_file *file, struct errmsg *em)
+[[nodiscard]] static int iterator_load_held(struct iterator *r, struct fileset_file *file,
+                                            struct errmsg *em)
 {
     const struct filelist *files = r->sub->fileset->files;
     size_t at;
@@ -157,7 +158,8 @@ int iterator_open_file(struct iterator *r, struct fileset_file *file, struct err
 }
 
 /* Opens the file after the current one, and continues there. */
-static int iterator_enter_file(struct iterator *r, struct fileset_file *next, struct errmsg *em)
+[[nodiscard]] static int iterator_enter_file(struct iterator *r, struct fileset_file *next,
+                                             struct errmsg *em)
 {
     if (!r->by_gtid && next->era != r->file->era) {
         /* an iterator by position stops at the end of every era, even if it came from an older one
@@ -178,7 +180,7 @@ static int iterator_enter_file(struct iterator *r, struct fileset_file *next, st
     return rv;
 }
 
-static int iterator_enter_next_file(struct iterator *r, struct errmsg *em)
+[[nodiscard]] static int iterator_enter_next_file(struct iterator *r, struct errmsg *em)
 {
     struct fileset_entry next;
     if (txn_is_open(&r->txn)) {
@@ -197,7 +199,7 @@ static int iterator_enter_next_file(struct iterator *r, struct errmsg *em)
 
 /* Opens the file again if fetched files have replaced the old ones. The new file of that name
  * begins with the same bytes and may be longer. */
-static int iterator_reopen_file(struct iterator *r, struct errmsg *em)
+[[nodiscard]] static int iterator_reopen_file(struct iterator *r, struct errmsg *em)
 {
     if (r->generation == r->sub->fileset->generation) {
         return 0;
@@ -283,8 +285,8 @@ int iterator_load(struct iterator *r, bool wanted, struct event_header *h, const
     return rv;
 }
 
-static int iterator_read_format(struct iterator *r, const uint8_t *event, size_t n,
-                                struct errmsg *em)
+[[nodiscard]] static int iterator_read_format(struct iterator *r, const uint8_t *event, size_t n,
+                                              struct errmsg *em)
 {
     int rv = event_crc_check(&r->format, event, n, em);
     rv = rv ? rv : event_format_read(event, n, &r->format, em);
@@ -413,8 +415,8 @@ void iterator_note_skipped(struct iterator *r)
 
 /* The iterator has jumped to an offset from the index. Proves that an event really begins there, by
  * the event's checksum and by the end position in its header. */
-static int check_landing(struct iterator *r, const struct event_header *h, const uint8_t *event,
-                         struct errmsg *em)
+[[nodiscard]] static int check_landing(struct iterator *r, const struct event_header *h,
+                                       const uint8_t *event, struct errmsg *em)
 {
     r->landed = false;
     if (h->log_pos && h->log_pos != (uint32_t)(r->at + h->size)) {
@@ -426,8 +428,8 @@ static int check_landing(struct iterator *r, const struct event_header *h, const
 
 /* Reads the GTID list at the head of the file with which the iterator entered an era after the
  * first one. The list says what the binlog of the era's source has before that file. */
-static int iterator_read_gtid_list(struct iterator *r, const uint8_t *event, size_t n,
-                                   struct errmsg *em)
+[[nodiscard]] static int iterator_read_gtid_list(struct iterator *r, const uint8_t *event, size_t n,
+                                                 struct errmsg *em)
 {
     LOCAL_GTIDS(head) = gtid_set_new(FLAVOUR_MARIADB);
     int rv = event_crc_check(&r->format, event, n, em);

@@ -77,31 +77,34 @@ struct iterator_event {
  * "3/mysql-bin.000001" is a file of era 3. Era 0 means the newest era, or the newest one that has
  * the file. At position 4 the first event is the format description. At a later position the
  * iterator begins with the event there; iterator_format gives the description to send before it. */
-int iterator_open_position(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                           struct iterator **out, struct errmsg *em);
+[[nodiscard]] int iterator_open_position(struct store_sub *sub, uint64_t era, const char *file,
+                                         uint64_t position, struct iterator **out,
+                                         struct errmsg *em);
 /* Like iterator_open_position, but if the position is inside a transaction or an event, begins
  * where that one begins. */
-int iterator_open_before(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                         struct iterator **out, struct errmsg *em);
+[[nodiscard]] int iterator_open_before(struct store_sub *sub, uint64_t era, const char *file,
+                                       uint64_t position, struct iterator **out, struct errmsg *em);
 
 /* After ITERATOR_ERA_END on an iterator by position: opens an iterator for the next era. The new
  * iterator leaves out all transactions that the cluster had before that era, so that no replica
  * gets them twice. Then call iterator_find_new, which moves to the first new transaction.
  * iterator_find_new returns 1 when it has found one, 0 if none is visible yet (call it again after
  * changed()), or an error of iterator_next. */
-int iterator_open_next_era(const struct iterator *ended, struct iterator **out, struct errmsg *em);
-int iterator_find_new(struct iterator *iterator, struct errmsg *em);
+[[nodiscard]] int iterator_open_next_era(const struct iterator *ended, struct iterator **out,
+                                         struct errmsg *em);
+[[nodiscard]] int iterator_find_new(struct iterator *iterator, struct errmsg *em);
 /* Like iterator_open_next_era, but the iterator leaves nothing out: it returns everything, from the
  * beginning of the era's first file. */
-int iterator_open_next_whole(const struct iterator *ended, struct iterator **out,
-                             struct errmsg *em);
+[[nodiscard]] int iterator_open_next_whole(const struct iterator *ended, struct iterator **out,
+                                           struct errmsg *em);
 
 /* Like iterator_open_position, for somebody who wants each transaction of the cluster once. The
  * iterator leaves out what the cluster had before the era, as if it had come from the older eras.
  * After ITERATOR_ERA_END, continue with iterator_open_next_once. */
-int iterator_open_once(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                       struct iterator **out, struct errmsg *em);
-int iterator_open_next_once(const struct iterator *ended, struct iterator **out, struct errmsg *em);
+[[nodiscard]] int iterator_open_once(struct store_sub *sub, uint64_t era, const char *file,
+                                     uint64_t position, struct iterator **out, struct errmsg *em);
+[[nodiscard]] int iterator_open_next_once(const struct iterator *ended, struct iterator **out,
+                                          struct errmsg *em);
 
 /* For filelist_search: may a replica with the GTID set `arg` begin at a file with this state? */
 bool iterator_has_all_before(void *arg, const struct gtid_set *before);
@@ -110,14 +113,14 @@ bool iterator_has_all_before(void *arg, const struct gtid_set *before);
  * set; for MariaDB it is a position, with one GTID for each domain. The iterator begins at the
  * start of the newest file before which the replica lacks nothing. It leaves out the transactions
  * that the replica has. */
-int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struct iterator **out,
-                       struct errmsg *em);
+[[nodiscard]] int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have,
+                                     struct iterator **out, struct errmsg *em);
 
 /* MariaDB: the state of the binlog at a place in the newest era that has the file. An event must
  * begin at the place, or the file end there. The caller frees *state. The errors are those of
  * iterator_open_position. */
-int iterator_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
-                      struct gtid_set **state, struct errmsg *em);
+[[nodiscard]] int iterator_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
+                                    struct gtid_set **state, struct errmsg *em);
 
 /* Call this directly after iterator_open_gtid, for MariaDB's strict mode: a missing number at the
  * replica's position is then an error. */
@@ -131,11 +134,12 @@ void iterator_cut_large(struct iterator *iterator, size_t size);
 /* Returns the next piece of the last event, at most `max` bytes (`max` must be 4 or more). The
  * piece is valid until the next call on any iterator of the subscriber. Call it until all event->n
  * bytes have come, or call iterator_next to skip the rest. Returns 0 or an error. */
-int iterator_next_piece(struct iterator *iterator, size_t max, const uint8_t **bytes, size_t *n,
-                        struct errmsg *em);
+[[nodiscard]] int iterator_next_piece(struct iterator *iterator, size_t max, const uint8_t **bytes,
+                                      size_t *n, struct errmsg *em);
 /* Call this instead of iterator_next_piece to get the whole event at once, however large it is.
  * Call it again if iterator_may_retry says so. */
-int iterator_read_whole(struct iterator *iterator, struct iterator_event *event, struct errmsg *em);
+[[nodiscard]] int iterator_read_whole(struct iterator *iterator, struct iterator_event *event,
+                                      struct errmsg *em);
 
 /* For an iterator by position: may leave out transactions that only change rows of other tables
  * than these (protocol/binlog/pattern.h; the list must stay valid). It does so between two
@@ -150,7 +154,8 @@ void iterator_close(struct iterator *iterator); /* NULL is allowed */
 
 /* Returns 1 and the next event; 0 at the watermark (continue after changed()); or an error (see
  * above). After an error, call it again only if iterator_may_retry says so. */
-int iterator_next(struct iterator *iterator, struct iterator_event *event, struct errmsg *em);
+[[nodiscard]] int iterator_next(struct iterator *iterator, struct iterator_event *event,
+                                struct errmsg *em);
 
 /* Whole transactions that follow each other, as they are in the file. */
 struct iterator_run {
@@ -166,8 +171,8 @@ struct iterator_run {
  * iterator_next instead: nothing is visible, or the next event needs a closer look. `unusual` says
  * for each event type whether the caller wants to get such events one by one, from iterator_next.
  */
-int iterator_next_run(struct iterator *iterator, size_t max, const bool unusual[256],
-                      struct iterator_run *run, struct errmsg *em);
+[[nodiscard]] int iterator_next_run(struct iterator *iterator, size_t max, const bool unusual[256],
+                                    struct iterator_run *run, struct errmsg *em);
 
 /* After ITERATOR_DIVERGED and ITERATOR_HOLE: the replica's GTID that is missing in the log. */
 const struct gtid *iterator_missing_gtid(const struct iterator *iterator);

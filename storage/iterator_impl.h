@@ -112,36 +112,37 @@ int iterator_at_fault(struct iterator *r, int rv, struct errmsg *em);
 void iterator_tell_damage(const struct iterator *r, int rv, const struct errmsg *em);
 /* Opens the file at its first event. If its bytes cannot be read, the iterator stays where it is.
  */
-int iterator_open_file(struct iterator *r, struct fileset_file *file, struct errmsg *em);
+[[nodiscard]] int iterator_open_file(struct iterator *r, struct fileset_file *file,
+                                     struct errmsg *em);
 void iterator_close_file(struct iterator *r);
 /* Returns 1 if there is something to read at r->at, 0 at the watermark. */
-int iterator_find_readable(struct iterator *r, struct errmsg *em);
+[[nodiscard]] int iterator_find_readable(struct iterator *r, struct errmsg *em);
 /* Loads the event at r->at. *n is the number of its bytes that are needed and loaded. If the caller
  * does not want the event itself, only its beginning is needed. */
-int iterator_load(struct iterator *r, bool wanted, struct event_header *h, const uint8_t **event,
-                  size_t *n, struct errmsg *em);
+[[nodiscard]] int iterator_load(struct iterator *r, bool wanted, struct event_header *h,
+                                const uint8_t **event, size_t *n, struct errmsg *em);
 bool iterator_replica_has(struct iterator *r, const struct gtid *gtid);
 /* Searches the file's index for the last transaction end at or below offset `worth` that passes()
  * accepts, and sets r->jump to it. Without passes() it accepts every one. Does nothing if the jump
  * would save less than the distance between two index entries. ITERATOR_WAITS: the index must be
  * downloaded first, or it must be made again and the file is too large to be read instead. */
-int iterator_search_index(struct iterator *r, uint64_t worth, enum flavour flavour,
-                          bool (*passes)(void *arg, const struct gtid_set *set), void *arg,
-                          struct errmsg *em);
+[[nodiscard]] int iterator_search_index(struct iterator *r, uint64_t worth, enum flavour flavour,
+                                        bool (*passes)(void *arg, const struct gtid_set *set),
+                                        void *arg, struct errmsg *em);
 /* Looks in the index for the last place before which the replica has everything, and sets r->jump.
  * Returns 0 or ITERATOR_WAITS. */
-int iterator_find_jump(struct iterator *r, struct errmsg *em);
+[[nodiscard]] int iterator_find_jump(struct iterator *r, struct errmsg *em);
 /* Like iterator_find_jump, but looks for the last place at or before `position`. */
-int iterator_find_position(struct iterator *r, uint64_t position, struct errmsg *em);
+[[nodiscard]] int iterator_find_position(struct iterator *r, uint64_t position, struct errmsg *em);
 /* Continues at r->jump. */
 void iterator_jump(struct iterator *r);
 /* Notes that transactions were left out up to r->at. */
 void iterator_note_skipped(struct iterator *r);
-int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev, bool *show,
-                  struct errmsg *em);
+[[nodiscard]] int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev,
+                                bool *show, struct errmsg *em);
 /* Sets r->jump to the last indexed offset at or below `limit`, if there is one, and r->jump_state
  * to the file's GTIDs before it. Returns 0 or ITERATOR_WAITS. */
-int iterator_find_state(struct iterator *r, uint64_t limit, struct errmsg *em);
+[[nodiscard]] int iterator_find_state(struct iterator *r, uint64_t limit, struct errmsg *em);
 
 /* ---- iterator_position.c: MariaDB */
 
@@ -171,19 +172,20 @@ void iterator_drop_reached(struct iterator *r, const struct gtid_set *state);
 bool iterator_position_passes(void *arg, const struct gtid_set *state);
 /* Called at the end of the log. Returns ITERATOR_DIVERGED if the iterator has not come to a GTID of
  * the replica's position, although the log has higher numbers of its domain. */
-int iterator_position_diverged(struct iterator *r, struct errmsg *em);
+[[nodiscard]] int iterator_position_diverged(struct iterator *r, struct errmsg *em);
 
 /* ---- iterator_window.c */
 
 /* Gives the size of the iterator's file, which must be sealed. */
-int iterator_sealed_size(struct iterator *r, uint64_t *size, struct errmsg *em);
-int iterator_load_index(struct iterator *r, bool sealed, uint64_t size, struct buf *data,
-                        struct errmsg *em);
+[[nodiscard]] int iterator_sealed_size(struct iterator *r, uint64_t *size, struct errmsg *em);
+[[nodiscard]] int iterator_load_index(struct iterator *r, bool sealed, uint64_t size,
+                                      struct buf *data, struct errmsg *em);
 /* Sets the message and returns ITERATOR_WAITS. */
-int iterator_indexing(const struct iterator *r, struct errmsg *em);
+[[nodiscard]] int iterator_indexing(const struct iterator *r, struct errmsg *em);
 
 /* Finds the block of the file that has offset `at`. False: its hash is not known. */
-bool iterator_find_block(struct iterator *r, uint64_t at, uint64_t *start, uint64_t *end);
+[[nodiscard]] bool iterator_find_block(struct iterator *r, uint64_t at, uint64_t *start,
+                                       uint64_t *end);
 /* Do these bytes have the hash of the block that begins at `start`? */
 bool iterator_block_is_sound(const struct iterator *r, uint64_t start, const uint8_t *bytes,
                              size_t n);
@@ -192,7 +194,7 @@ void iterator_forget_hashes(struct iterator *r); /* call this before another fil
 
 /* Returns n bytes at offset `at`, which must be below the limit. They are valid until the next
  * call. */
-int iterator_bytes(struct iterator *r, uint64_t at, size_t n, const uint8_t **bytes,
-                   struct errmsg *em);
+[[nodiscard]] int iterator_bytes(struct iterator *r, uint64_t at, size_t n, const uint8_t **bytes,
+                                 struct errmsg *em);
 
 #endif

@@ -44,8 +44,8 @@ enum begin_at { AT_POSITION, AT_TRANSACTION };
  * last indexed offset before the position, and reads the events from there. So the iterator knows
  * whether the position is inside a transaction. *boundary: the last offset on the way that was not.
  */
-static int iterator_walk_to(struct iterator *r, uint64_t position, uint64_t *boundary,
-                            struct errmsg *em)
+[[nodiscard]] static int iterator_walk_to(struct iterator *r, uint64_t position, uint64_t *boundary,
+                                          struct errmsg *em)
 {
     struct iterator_event ev;
     bool show;
@@ -70,9 +70,9 @@ static int iterator_walk_to(struct iterator *r, uint64_t position, uint64_t *bou
 }
 
 /* `size` is the visible size of the file. */
-static int iterator_open_at(struct store_sub *sub, struct fileset_file *file, uint64_t size,
-                            uint64_t position, enum begin_at how, struct iterator **out,
-                            struct errmsg *em)
+[[nodiscard]] static int iterator_open_at(struct store_sub *sub, struct fileset_file *file,
+                                          uint64_t size, uint64_t position, enum begin_at how,
+                                          struct iterator **out, struct errmsg *em)
 {
     if (position < EVENT_MAGIC_SIZE) {
         return err_set(em, ITERATOR_BAD_POSITION, "position %llu is below 4",
@@ -103,9 +103,9 @@ static int iterator_open_at(struct store_sub *sub, struct fileset_file *file, ui
     return rv;
 }
 
-static int iterator_open_named(struct store_sub *sub, uint64_t era, const char *file,
-                               uint64_t position, enum begin_at how, struct iterator **out,
-                               struct errmsg *em)
+[[nodiscard]] static int iterator_open_named(struct store_sub *sub, uint64_t era, const char *file,
+                                             uint64_t position, enum begin_at how,
+                                             struct iterator **out, struct errmsg *em)
 {
     const struct fileset_entry *end;
     struct fileset_entry entry;
@@ -132,9 +132,10 @@ static int iterator_open_named(struct store_sub *sub, uint64_t era, const char *
     return rv;
 }
 
-static int iterator_open_unpurged(struct store_sub *sub, uint64_t era, const char *file,
-                                  uint64_t position, enum begin_at how, struct iterator **out,
-                                  struct errmsg *em)
+[[nodiscard]] static int iterator_open_unpurged(struct store_sub *sub, uint64_t era,
+                                                const char *file, uint64_t position,
+                                                enum begin_at how, struct iterator **out,
+                                                struct errmsg *em)
 {
     int rv;
     *out = nullptr;
@@ -187,7 +188,7 @@ int iterator_open_next_era(const struct iterator *ended, struct iterator **out, 
 }
 
 /* Does a transaction begin at r->at that the cluster did not have before the era? */
-static int is_new_transaction(struct iterator *r, bool *found, struct errmsg *em)
+[[nodiscard]] static int is_new_transaction(struct iterator *r, bool *found, struct errmsg *em)
 {
     struct event_header h;
     struct event_gtid g;
@@ -266,8 +267,9 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
  * `is_inside`: look at the file that has the replica's last transaction. Otherwise look at the file
  * with which it would go on. Only a deleted domain counts there: a replica without a transaction of
  * a new source may just lag. */
-static int refuse_hidden_domains(const struct filelist *files, size_t visible,
-                                 const struct gtid_set *have, bool is_inside, struct errmsg *em)
+[[nodiscard]] static int refuse_hidden_domains(const struct filelist *files, size_t visible,
+                                               const struct gtid_set *have, bool is_inside,
+                                               struct errmsg *em)
 {
     LOCAL_GTIDS(before) = nullptr;
     LOCAL_GTIDS(held) = nullptr;
@@ -301,8 +303,8 @@ static int refuse_hidden_domains(const struct filelist *files, size_t visible,
 }
 
 /* Finds the newest visible file before which the replica lacks nothing. */
-static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
-                           struct fileset_entry *entry, struct errmsg *em)
+[[nodiscard]] static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
+                                         struct fileset_entry *entry, struct errmsg *em)
 {
     const struct fileset_entry *end;
     struct filelist_file oldest;
@@ -371,8 +373,8 @@ int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struc
  * remaining events. */
 
 /* Adds the GTIDs of the events from the iterator's place up to `position`. */
-static int add_up_to(struct iterator *r, uint64_t position, struct gtid_set *state,
-                     struct errmsg *em)
+[[nodiscard]] static int add_up_to(struct iterator *r, uint64_t position, struct gtid_set *state,
+                                   struct errmsg *em)
 {
     struct iterator_event ev;
     struct event_gtid g;
@@ -393,8 +395,8 @@ static int add_up_to(struct iterator *r, uint64_t position, struct gtid_set *sta
 /* Reads the GTID list at the head of the file. It has the state of the binlog of the source that
  * wrote the file. The cluster's own state before the file may differ, because it also has the
  * transactions of older eras. NULL: the file has no such list. */
-static int read_state_at_head(struct store_sub *sub, const struct fileset_file *file,
-                              struct gtid_set **head, struct errmsg *em)
+[[nodiscard]] static int read_state_at_head(struct store_sub *sub, const struct fileset_file *file,
+                                            struct gtid_set **head, struct errmsg *em)
 {
     struct iterator *r;
     struct iterator_event ev;

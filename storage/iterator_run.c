@@ -37,8 +37,8 @@ constexpr int GTID_NUMBER_AT = GTID_UUID_AT + 16;
 /* A part is a range of a binlog file that was read into memory. The part_... functions return 0 or
  * an error. Even with 0, *part may be NULL: no such range could be read and checked. */
 
-static int part_read(struct iterator *r, uint64_t start, size_t n, struct part **part,
-                     struct errmsg *em)
+[[nodiscard]] static int part_read(struct iterator *r, uint64_t start, size_t n, struct part **part,
+                                   struct errmsg *em)
 {
     *part = MEM_NEW(struct part, .ordinal = r->file->ordinal, .start = start,
                     .generation = r->generation, .bytes.max = n);
@@ -58,7 +58,8 @@ static int part_read(struct iterator *r, uint64_t start, size_t n, struct part *
 
 /* Reads the block that has offset `at`. *part is NULL if the index has no hash of the block, or if
  * the hash differs. */
-static int part_of_block(struct iterator *r, uint64_t at, struct part **part, struct errmsg *em)
+[[nodiscard]] static int part_of_block(struct iterator *r, uint64_t at, struct part **part,
+                                       struct errmsg *em)
 {
     uint64_t start, end;
     *part = nullptr;
@@ -77,7 +78,7 @@ static int part_of_block(struct iterator *r, uint64_t at, struct part **part, st
 }
 
 /* Reads the next events, up to the first one that is incomplete or has a wrong checksum. */
-static int part_of_events(struct iterator *r, struct part **part, struct errmsg *em)
+[[nodiscard]] static int part_of_events(struct iterator *r, struct part **part, struct errmsg *em)
 {
     uint64_t left = r->limit - r->at;
     /* Read little if the index has hashes for this region of the file. Then only the transaction
@@ -121,8 +122,8 @@ static struct part *part_find(const struct iterator *r, uint64_t at, bool block)
 /* Gives the cached range of the file that contains offset `at`, or reads one if none is cached.
  * With `again`, always reads. `block`: a whole block, checked by its hash in the index; otherwise
  * single events, checked by their checksums. */
-static int part_get(struct iterator *r, uint64_t at, bool block, bool again, struct part **part,
-                    struct errmsg *em)
+[[nodiscard]] static int part_get(struct iterator *r, uint64_t at, bool block, bool again,
+                                  struct part **part, struct errmsg *em)
 {
     struct store_sub *sub = r->sub;
     *part = again ? nullptr : part_find(r, at, block);

@@ -91,7 +91,7 @@ static void iterator_take_hashes(struct iterator *r, const struct buf *index, ui
 }
 
 /* Loads the hashes from the index as it is now. */
-static int iterator_load_hashes(struct iterator *r, struct errmsg *em)
+[[nodiscard]] static int iterator_load_hashes(struct iterator *r, struct errmsg *em)
 {
     const struct fileset_entry *end;
     uint64_t size;
@@ -151,7 +151,8 @@ bool iterator_block_is_sound(const struct iterator *r, uint64_t start, const uin
                   INDEX_HASH_SIZE) == 0;
 }
 
-static int compare_block_hash(struct iterator *r, uint64_t block, uint64_t end, struct errmsg *em)
+[[nodiscard]] static int compare_block_hash(struct iterator *r, uint64_t block, uint64_t end,
+                                            struct errmsg *em)
 {
     uint8_t hash[INDEX_HASH_SIZE], *bytes = mem_array(PART, 1);
     uint64_t at = block * r->hashes.block;
@@ -180,7 +181,8 @@ static int compare_block_hash(struct iterator *r, uint64_t block, uint64_t end, 
 
 /* Compares the hashes of all blocks that have some of these bytes. ITERATOR_CORRUPT: a block is not
  * what was written. ITERATOR_WAITS: the hashes are not available yet; try again later. */
-static int iterator_check_hashes(struct iterator *r, uint64_t at, size_t n, struct errmsg *em)
+[[nodiscard]] static int iterator_check_hashes(struct iterator *r, uint64_t at, size_t n,
+                                               struct errmsg *em)
 {
     int rv = r->hashes.known ? 0 : iterator_load_hashes(r, em);
     uint64_t last = at + n < r->hashes.size ? at + n : r->hashes.size;

@@ -105,7 +105,7 @@ int patch_apply(const void *from, size_t n, struct cur patch, struct buf *out)
 }
 
 /* Goes through the steps of a patch, and writes to `bytes` unless that is NULL. */
-static bool overwrite_steps(uint8_t *bytes, size_t n, struct cur patch)
+[[nodiscard]] static bool overwrite_steps(uint8_t *bytes, size_t n, struct cur patch)
 {
     for (size_t at = 0, put; cur_left(&patch) > 0; at += put) {
         uint64_t same = cur_lenenc(&patch), drop = cur_lenenc(&patch);

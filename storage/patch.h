@@ -17,10 +17,10 @@ void patch_make(const void *from, size_t n_from, const void *to, size_t n_to, st
 
 /* Applies the patch to `from` and writes the result to `out`, which is emptied first. E_CORRUPT:
  * the patch does not fit. E_TOOBIG: the result is larger than out->max. */
-int patch_apply(const void *from, size_t n, struct cur patch, struct buf *out);
+[[nodiscard]] int patch_apply(const void *from, size_t n, struct cur patch, struct buf *out);
 
 /* Applies the patch in place, if it only replaces bytes by as many others. That is the usual case,
  * and its cost does not depend on the length of the string. False: nothing was changed. */
-bool patch_overwrite(void *bytes, size_t n, struct cur patch);
+[[nodiscard]] bool patch_overwrite(void *bytes, size_t n, struct cur patch);
 
 #endif

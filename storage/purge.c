@@ -55,7 +55,8 @@ static void purge_free(struct purge *p)
     mem_free(p);
 }
 
-static int unlink_one(const struct purge *p, const struct filelist_file *file, struct errmsg *em)
+[[nodiscard]] static int unlink_one(const struct purge *p, const struct filelist_file *file,
+                                    struct errmsg *em)
 {
     struct writer *w = p->writer;
     LOCAL_STR(dir) = dirs_era(w->binlog_dir, file->era);
@@ -77,7 +78,7 @@ static int unlink_one(const struct purge *p, const struct filelist_file *file, s
 
 /* Unlinks at most `max` files. Returns 1 if there are more. Returns 0 when all purged files and the
  * old list file that names them are gone, durably. */
-static int purge_step(struct purge *p, size_t max, struct errmsg *em)
+[[nodiscard]] static int purge_step(struct purge *p, size_t max, struct errmsg *em)
 {
     const struct writer *w = p->writer;
     struct filelist_walk walk;
@@ -243,8 +244,8 @@ int purge_resume(struct writer *w, uint64_t list, const struct filelist *files, 
 /* ---- which files are old ---- */
 
 /* Reads when the file was begun, by the source's clock; 0: not known. */
-static int read_begin_time(struct writer *w, const struct filelist_file *file, uint32_t *time,
-                           struct errmsg *em)
+[[nodiscard]] static int read_begin_time(struct writer *w, const struct filelist_file *file,
+                                         uint32_t *time, struct errmsg *em)
 {
     LOCAL_FILE(f);
     uint8_t bytes[TIMESTAMP_SIZE];

@@ -47,7 +47,7 @@ void rebuild_drop_all(struct writer *w)
     }
 }
 
-static int rebuild_begin(struct rebuild *job, struct errmsg *em)
+[[nodiscard]] static int rebuild_begin(struct rebuild *job, struct errmsg *em)
 {
     const struct store_options *o = &job->store->options;
     const struct fileset_file *file = job->file;
@@ -58,7 +58,7 @@ static int rebuild_begin(struct rebuild *job, struct errmsg *em)
                      em);
 }
 
-static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
+[[nodiscard]] static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
 {
     struct env *env = job->store->env;
     const struct fileset_file *file = job->file;
@@ -74,7 +74,8 @@ static int rebuild_replace_index(struct rebuild *job, struct errmsg *em)
 
 /* Compares the file's checksum with the one that the cluster agreed on. Without this check, a new
  * index would make damaged bytes look sound. */
-static int rebuild_check_sum(struct writer *w, const struct rebuild *job, struct errmsg *em)
+[[nodiscard]] static int rebuild_check_sum(struct writer *w, const struct rebuild *job,
+                                           struct errmsg *em)
 {
     struct filelist_file file;
     filelist_get(w->fileset->files, (size_t)(job->file->ordinal - w->fileset->first), &file);

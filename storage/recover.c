@@ -32,8 +32,9 @@ static void note_era(void *arg, const char *name)
     *any = *any || (name[0] >= '1' && name[0] <= '9');
 }
 
-static int recover_load_checkpoint(struct writer *w, struct checkpoint *cp, struct filelist **files,
-                                   struct filelist **later, bool *torn, struct errmsg *em)
+[[nodiscard]] static int recover_load_checkpoint(struct writer *w, struct checkpoint *cp,
+                                                 struct filelist **files, struct filelist **later,
+                                                 bool *torn, struct errmsg *em)
 {
     bool any = false;
     int rv = checkpoint_load(w->env, w->binlog_dir, cp, files, later, torn, em);
@@ -55,8 +56,8 @@ static int recover_load_checkpoint(struct writer *w, struct checkpoint *cp, stru
 }
 
 /* Checks that the newest file exists and has at least the expected size. Cuts it to that size. */
-static int check_newest(struct writer *w, const struct filelist *files, uint64_t expected,
-                        struct errmsg *em)
+[[nodiscard]] static int check_newest(struct writer *w, const struct filelist *files,
+                                      uint64_t expected, struct errmsg *em)
 {
     LOCAL_FILE(f);
     struct filelist_file newest;
@@ -88,7 +89,7 @@ static int check_newest(struct writer *w, const struct filelist *files, uint64_t
 
 /* ---- files that came later ---- */
 
-static int remove_if_there(struct writer *w, char *path, struct errmsg *em)
+[[nodiscard]] static int remove_if_there(struct writer *w, char *path, struct errmsg *em)
 {
     int rv = env_unlink(w->env, path, em);
     if (!rv) {
@@ -100,8 +101,8 @@ static int remove_if_there(struct writer *w, char *path, struct errmsg *em)
 
 /* Removes the file and its index. If its era is new, removes the text file with the era's names
  * too. */
-static int remove_later(struct writer *w, bool new_era, const struct filelist_file *file,
-                        struct errmsg *em)
+[[nodiscard]] static int remove_later(struct writer *w, bool new_era,
+                                      const struct filelist_file *file, struct errmsg *em)
 {
     LOCAL_STR(dir) = dirs_era(w->binlog_dir, file->era);
     int rv = remove_if_there(w, mem_printf("%s/%s", dir, file->name), em);
@@ -114,8 +115,8 @@ static int remove_later(struct writer *w, bool new_era, const struct filelist_fi
     return rv ? rv : dirs_sync_era(w->env, w->binlog_dir, w->store->index_dir, file->era, em);
 }
 
-static int remove_all_later(struct writer *w, const struct filelist *files,
-                            const struct filelist *later, struct errmsg *em)
+[[nodiscard]] static int remove_all_later(struct writer *w, const struct filelist *files,
+                                          const struct filelist *later, struct errmsg *em)
 {
     struct filelist_walk walk;
     struct filelist_file newest = {.era = 0};
@@ -137,7 +138,8 @@ static int remove_all_later(struct writer *w, const struct filelist *files,
 
 /* Cuts the text file that lists an era's binlog files (.index) after the line of the newest one.
  * E_CORRUPT: it is missing, or the lines before that are not the expected ones. */
-static int cut_names(struct writer *w, const char *path, const struct buf *want, struct errmsg *em)
+[[nodiscard]] static int cut_names(struct writer *w, const char *path, const struct buf *want,
+                                   struct errmsg *em)
 {
     LOCAL_FILE(f);
     LOCAL_BUF(have, PURGE_NAMES_MAX);
@@ -155,7 +157,8 @@ static int cut_names(struct writer *w, const char *path, const struct buf *want,
     return rv;
 }
 
-static int mend_names(struct writer *w, const struct filelist *files, struct errmsg *em)
+[[nodiscard]] static int mend_names(struct writer *w, const struct filelist *files,
+                                    struct errmsg *em)
 {
     int rv = 0;
     for (size_t at = filelist_first_local(files); at < filelist_count(files) && !rv;) {
@@ -208,8 +211,8 @@ static bool is_left_over(const struct filelist *files, uint64_t era, const char 
     return store_name_ok(file) && !filelist_find_local(files, era, file, &at);
 }
 
-static int sweep_era(struct writer *w, const char *parent, uint64_t era,
-                     const struct filelist *files, const char *end, struct errmsg *em)
+[[nodiscard]] static int sweep_era(struct writer *w, const char *parent, uint64_t era,
+                                   const struct filelist *files, const char *end, struct errmsg *em)
 {
     LOCAL_NAMES(names);
     LOCAL_STR(dir) = dirs_era(parent, era);
@@ -230,8 +233,8 @@ static int sweep_era(struct writer *w, const char *parent, uint64_t era,
     return rv;
 }
 
-static int sweep_all(struct writer *w, const char *parent, const struct filelist *files,
-                     const char *end, struct errmsg *em)
+[[nodiscard]] static int sweep_all(struct writer *w, const char *parent,
+                                   const struct filelist *files, const char *end, struct errmsg *em)
 {
     LOCAL_NAMES(eras);
     int rv = dirs_list(w->env, parent, &eras, em);
@@ -245,7 +248,7 @@ static int sweep_all(struct writer *w, const char *parent, const struct filelist
     return rv;
 }
 
-static int sweep(struct writer *w, const struct filelist *files, struct errmsg *em)
+[[nodiscard]] static int sweep(struct writer *w, const struct filelist *files, struct errmsg *em)
 {
     int rv = sweep_all(w, w->binlog_dir, files, "", em);
     return rv ? rv : sweep_all(w, w->store->index_dir, files, ".idx", em);
@@ -254,7 +257,8 @@ static int sweep(struct writer *w, const struct filelist *files, struct errmsg *
 /* ---- a checkpoint that cannot be used ---- */
 
 /* The checkpoint goes first and comes back last, so an interrupted attempt is repeated. */
-static int return_to_snapshot(struct writer *w, const struct install *snapshot, struct errmsg *em)
+[[nodiscard]] static int return_to_snapshot(struct writer *w, const struct install *snapshot,
+                                            struct errmsg *em)
 {
     struct checkpoint cp = {
         .index = snapshot->index, .boundary = snapshot->boundary, .size = snapshot->size};
@@ -273,8 +277,9 @@ static int return_to_snapshot(struct writer *w, const struct install *snapshot, 
     return rv ? rv : checkpoint_save(w->env, w->binlog_dir, &cp, em);
 }
 
-static int load_usable_checkpoint(struct writer *w, struct checkpoint *cp, struct filelist **files,
-                                  struct filelist **later, bool *torn, struct errmsg *em)
+[[nodiscard]] static int load_usable_checkpoint(struct writer *w, struct checkpoint *cp,
+                                                struct filelist **files, struct filelist **later,
+                                                bool *torn, struct errmsg *em)
 {
     const struct store_options *o = &w->store->options;
     int rv = recover_load_checkpoint(w, cp, files, later, torn, em);

@@ -45,7 +45,7 @@ static uint32_t piece_size_at(const struct repair *r, uint64_t at)
 
 /* ---- on the thread ---- */
 
-static int repair_read_ours(struct repair *r)
+[[nodiscard]] static int repair_read_ours(struct repair *r)
 {
     LOCAL_FILE(file);
     uint64_t size = 0;
@@ -60,7 +60,7 @@ static int repair_read_ours(struct repair *r)
     return rv == E_NOTFOUND || rv == E_IO ? E_CORRUPT : rv;
 }
 
-static int repair_keep_patch(struct repair *r)
+[[nodiscard]] static int repair_keep_patch(struct repair *r)
 {
     int rv = 0;
     if (!r->scratch) {
@@ -75,7 +75,7 @@ static int repair_keep_patch(struct repair *r)
     return rv ? rv : env_pwrite(r->scratch, r->theirs, repair_piece_size(r), place, &r->em);
 }
 
-static int repair_apply_patches(struct repair *r)
+[[nodiscard]] static int repair_apply_patches(struct repair *r)
 {
     LOCAL_FILE(file);
     int rv = env_open(r->env, r->path, ENV_WRITE, &file, &r->em);
@@ -88,7 +88,7 @@ static int repair_apply_patches(struct repair *r)
     return rv ? rv : env_sync(file, &r->em);
 }
 
-static int repair_do_step(struct repair *r)
+[[nodiscard]] static int repair_do_step(struct repair *r)
 {
     uint32_t n = repair_piece_size(r);
     int rv = repair_read_ours(r);

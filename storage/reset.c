@@ -50,7 +50,8 @@ bool store_keep_ok(const char *name)
 
 /* ---- the note ---- */
 
-static int write_note(struct writer *w, const struct reset_note *note, struct errmsg *em)
+[[nodiscard]] static int write_note(struct writer *w, const struct reset_note *note,
+                                    struct errmsg *em)
 {
     LOCAL_BUF(b, NOTE_MAX);
     buf_str(&b, NOTE_MAGIC);
@@ -62,7 +63,7 @@ static int write_note(struct writer *w, const struct reset_note *note, struct er
     return env_replace_file(w->env, w->binlog_dir, "reset", b.data, b.len, em);
 }
 
-static int decode_note(const struct buf *b, struct reset_note *note)
+[[nodiscard]] static int decode_note(const struct buf *b, struct reset_note *note)
 {
     struct cur c = cur_of(b->data, b->len);
     const uint8_t *magic = cur_bytes(&c, 4);
@@ -79,7 +80,7 @@ static int decode_note(const struct buf *b, struct reset_note *note)
 }
 
 /* Reads binlog/reset, the note that a reset is in progress. E_NOTFOUND: there is no such file. */
-static int read_note(struct writer *w, struct reset_note *note, struct errmsg *em)
+[[nodiscard]] static int read_note(struct writer *w, struct reset_note *note, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/reset", w->binlog_dir);
     LOCAL_BUF(b, NOTE_MAX);
@@ -98,7 +99,8 @@ static int read_note(struct writer *w, struct reset_note *note, struct errmsg *e
 
 /* Moves the directory of an era away. Call it after all indexes of the era have been unlinked,
  * because it also makes their removal durable. */
-static int reset_move_era(struct writer *w, const char *to, uint64_t era, struct errmsg *em)
+[[nodiscard]] static int reset_move_era(struct writer *w, const char *to, uint64_t era,
+                                        struct errmsg *em)
 {
     LOCAL_STR(from) = dirs_era(w->binlog_dir, era);
     LOCAL_STR(there) = dirs_era(to, era);
@@ -111,8 +113,8 @@ static int reset_move_era(struct writer *w, const char *to, uint64_t era, struct
     return rv == E_NOTFOUND ? 0 : rv; /* not found: the era was moved before a crash */
 }
 
-static int reset_move_all(struct writer *w, const struct filelist *old, const char *keep,
-                          struct errmsg *em)
+[[nodiscard]] static int reset_move_all(struct writer *w, const struct filelist *old,
+                                        const char *keep, struct errmsg *em)
 {
     struct filelist_walk walk;
     uint64_t era = 0;
@@ -139,7 +141,7 @@ static int reset_move_all(struct writer *w, const struct filelist *old, const ch
 }
 
 /* Removes the file binlog/reset last, because it tells a restart that the reset is not finished. */
-static int reset_finish(struct writer *w, uint64_t list, struct errmsg *em)
+[[nodiscard]] static int reset_finish(struct writer *w, uint64_t list, struct errmsg *em)
 {
     int rv = dirs_unlink(w->env, checkpoint_list_path(w->binlog_dir, list - 1), em);
     rv = rv ? rv : env_sync_dir(w->env, w->binlog_dir, em);
@@ -171,7 +173,8 @@ void writer_reset(struct writer *w, const struct store_job *job)
 
 /* ---- at the start ---- */
 
-static int reset_continue(struct writer *w, const struct reset_note *note, struct errmsg *em)
+[[nodiscard]] static int reset_continue(struct writer *w, const struct reset_note *note,
+                                        struct errmsg *em)
 {
     struct filelist *old;
     bool torn = false;

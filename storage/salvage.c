@@ -50,7 +50,7 @@ static int compare_tails(const void *x, const void *y)
     return store_compare_names(a->era, a->name, b->era, b->name);
 }
 
-static int list_tails(struct tails *t, struct errmsg *em)
+[[nodiscard]] static int list_tails(struct tails *t, struct errmsg *em)
 {
     LOCAL_NAMES(eras);
     int rv = dirs_list(t->env, t->binlog_dir, &eras, em);
@@ -95,8 +95,8 @@ static void measure_tails(struct tails *t, struct binlog_end *end)
     }
 }
 
-static int copy_range(struct env_file *in, uint64_t from, uint64_t to, struct env_file *out,
-                      uint64_t *at, struct errmsg *em)
+[[nodiscard]] static int copy_range(struct env_file *in, uint64_t from, uint64_t to,
+                                    struct env_file *out, uint64_t *at, struct errmsg *em)
 {
     struct scan_window window = {.bytes.max = SCAN_WINDOW};
     int rv = 0;
@@ -112,7 +112,7 @@ static int copy_range(struct env_file *in, uint64_t from, uint64_t to, struct en
     return rv;
 }
 
-static int copy_tails(const struct tails *t, const char *to, struct errmsg *em)
+[[nodiscard]] static int copy_tails(const struct tails *t, const char *to, struct errmsg *em)
 {
     LOCAL_FILE(out);
     uint64_t at = 0;
@@ -129,8 +129,8 @@ static int copy_tails(const struct tails *t, const char *to, struct errmsg *em)
     return rv ? rv : env_sync(out, em);
 }
 
-static int save_tails(const struct tails *t, const char *data_dir, const struct binlog_end *end,
-                      struct errmsg *em)
+[[nodiscard]] static int save_tails(const struct tails *t, const char *data_dir,
+                                    const struct binlog_end *end, struct errmsg *em)
 {
     LOCAL_FILE(earlier);
     LOCAL_STR(dir) = mem_printf("%s/salvage", data_dir);
@@ -165,7 +165,7 @@ int salvage_save(struct env *env, const char *data_dir, const struct binlog_end 
     return rv ? err_wrap(em, rv, "cannot save the end of the binlog files") : 0;
 }
 
-static bool read_name(const char *name, struct binlog_end *end)
+[[nodiscard]] static bool read_name(const char *name, struct binlog_end *end)
 {
     char *first, *rest;
     const char *last = strrchr(name, '.');

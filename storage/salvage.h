@@ -20,8 +20,8 @@ struct binlog_end {
 
 /* Saves the complete transactions after `from`. *end says where they end (era 0: there are none),
  * even if they could not be saved. The caller frees end->gtids. */
-int salvage_save(struct env *env, const char *data_dir, const struct binlog_end *from,
-                 struct binlog_end *end, struct errmsg *em);
+[[nodiscard]] int salvage_save(struct env *env, const char *data_dir, const struct binlog_end *from,
+                               struct binlog_end *end, struct errmsg *em);
 
 struct salvaged {
     struct salvaged *next;
@@ -30,7 +30,8 @@ struct salvaged {
 };
 
 /* Lists the files in salvage/. Free each item with salvaged_free. */
-int salvage_list(struct env *env, const char *data_dir, struct salvaged **first, struct errmsg *em);
+[[nodiscard]] int salvage_list(struct env *env, const char *data_dir, struct salvaged **first,
+                               struct errmsg *em);
 void salvaged_free(struct salvaged *item);
 
 #endif

@@ -84,14 +84,16 @@ int scan_window_load(struct scan_window *window, struct env_file *file, uint64_t
     return rv;
 }
 
-static int scan_bytes(struct scan *s, size_t n, const uint8_t **bytes, struct errmsg *em)
+[[nodiscard]] static int scan_bytes(struct scan *s, size_t n, const uint8_t **bytes,
+                                    struct errmsg *em)
 {
     return scan_window_load(&s->window, s->file, s->at, n, s->to, bytes, em);
 }
 
 /* Loads the part of the event that the file has already. Bytes that are given later (scan_give) are
  * appended to that part. */
-static int scan_wait_for_more(struct scan *s, const uint8_t **event, struct errmsg *em)
+[[nodiscard]] static int scan_wait_for_more(struct scan *s, const uint8_t **event,
+                                            struct errmsg *em)
 {
     uint64_t there = s->to - s->at;
     int rv = there > 0 && there <= GIVEN_MAX ? scan_bytes(s, (size_t)there, event, em) : 0;
@@ -99,8 +101,8 @@ static int scan_wait_for_more(struct scan *s, const uint8_t **event, struct errm
 }
 
 /* NOT_YET: the file still grows, and the event is not complete. */
-static int scan_load_event(struct scan *s, struct event_header *h, const uint8_t **event,
-                           struct errmsg *em)
+[[nodiscard]] static int scan_load_event(struct scan *s, struct event_header *h,
+                                         const uint8_t **event, struct errmsg *em)
 {
     if (s->to - s->at < EVENT_HEADER_SIZE) {
         return s->grows ? scan_wait_for_more(s, event, em)
@@ -119,8 +121,8 @@ static int scan_load_event(struct scan *s, struct event_header *h, const uint8_t
     return rv ? rv : scan_bytes(s, h->size, event, em);
 }
 
-static int scan_check_event(struct scan *s, const struct event_header *h, const uint8_t *event,
-                            struct errmsg *em)
+[[nodiscard]] static int scan_check_event(struct scan *s, const struct event_header *h,
+                                          const uint8_t *event, struct errmsg *em)
 {
     uint64_t end = s->at + h->size;
     if (s->at == STORE_MAGIC && h->type != EVENT_FORMAT_DESCRIPTION) {
@@ -147,7 +149,7 @@ static void scan_note_transaction(struct scan *s)
     }
 }
 
-static int scan_next_event(struct scan *s, struct errmsg *em)
+[[nodiscard]] static int scan_next_event(struct scan *s, struct errmsg *em)
 {
     struct event_header h;
     const uint8_t *event = nullptr;
@@ -222,7 +224,7 @@ int scan_raw(struct env_file *file, const char *path, struct index_builder *b, u
 
 /* ---- open and close ---- */
 
-static int scan_read_format(struct scan *s, uint64_t from, struct errmsg *em)
+[[nodiscard]] static int scan_read_format(struct scan *s, uint64_t from, struct errmsg *em)
 {
     struct event_header h;
     const uint8_t *event;

@@ -69,14 +69,14 @@ uint64_t search_bytes_after(struct store_sub *sub, const struct search_place *pl
     return bytes > place->offset ? bytes - place->offset : 0;
 }
 
-static int open_place(struct store_sub *sub, const struct search_place *place, struct iterator **r,
-                      struct errmsg *em)
+[[nodiscard]] static int open_place(struct store_sub *sub, const struct search_place *place,
+                                    struct iterator **r, struct errmsg *em)
 {
     return iterator_open_position(sub, place->era, place->file, place->offset, r, em);
 }
 
 /* Sets the place to where the iterator would jump, or else to the beginning of its file. */
-static int take_jump(struct iterator *r, int rv, struct search_place *place)
+[[nodiscard]] static int take_jump(struct iterator *r, int rv, struct search_place *place)
 {
     set_place(place, r->file->era, r->file->name,
               r->jump.offset ? r->jump.offset : EVENT_MAGIC_SIZE);
@@ -84,8 +84,9 @@ static int take_jump(struct iterator *r, int rv, struct search_place *place)
     return rv;
 }
 
-static int find_indexed(struct store_sub *sub, uint64_t era, const char *file, uint64_t position,
-                        struct search_place *place, struct errmsg *em)
+[[nodiscard]] static int find_indexed(struct store_sub *sub, uint64_t era, const char *file,
+                                      uint64_t position, struct search_place *place,
+                                      struct errmsg *em)
 {
     struct iterator *r;
     int rv = iterator_open_position(sub, era, file, EVENT_MAGIC_SIZE, &r, em);
@@ -173,7 +174,7 @@ struct time_search {
 
 /* The iterator is in a transaction that is longer than a step of the index, so the next entry is
  * the end of that transaction. Moves there, if the index has it. */
-static int jump_to_next_entry(struct time_search *s, struct iterator *r)
+[[nodiscard]] static int jump_to_next_entry(struct time_search *s, struct iterator *r)
 {
     struct index_walk w;
     struct index_record record;
@@ -202,8 +203,8 @@ static int jump_to_next_entry(struct time_search *s, struct iterator *r)
 
 /* Returns 1 with the place and time of the next transaction, and moves past it. 0: the era has no
  * more. */
-static int next_transaction(struct time_search *s, struct iterator *r, struct search_place *place,
-                            uint32_t *time)
+[[nodiscard]] static int next_transaction(struct time_search *s, struct iterator *r,
+                                          struct search_place *place, uint32_t *time)
 {
     bool has_begun = false, has_jumped = false, show;
     while (!has_begun || txn_is_open(&r->txn)) {
@@ -238,7 +239,7 @@ static int next_transaction(struct time_search *s, struct iterator *r, struct se
 }
 
 /* Returns 1 if the transactions at this place are older than the time that is searched, else 0. */
-static int is_early(struct time_search *s, const struct search_place *place)
+[[nodiscard]] static int is_early(struct time_search *s, const struct search_place *place)
 {
     struct search_place sample;
     struct iterator *r;
@@ -256,8 +257,8 @@ static int is_early(struct time_search *s, const struct search_place *place)
 
 /* Finds the last early place in the files from number `low` to before `high`, which are those of
  * one era. If there is none, the result is the beginning of the era. */
-static int find_last_early(struct time_search *s, size_t low, size_t high, uint64_t newest_size,
-                           struct search_place *best)
+[[nodiscard]] static int find_last_early(struct time_search *s, size_t low, size_t high,
+                                         uint64_t newest_size, struct search_place *best)
 {
     struct filelist_file file;
     struct search_place place;
@@ -300,7 +301,8 @@ static int find_last_early(struct time_search *s, size_t low, size_t high, uint6
 
 /* Moves the place to the first transaction of that time, and returns 1. 0: the era has none. *early
  * counts the transactions that were passed. */
-static int find_first_late(struct time_search *s, struct search_place *place, size_t *early)
+[[nodiscard]] static int find_first_late(struct time_search *s, struct search_place *place,
+                                         size_t *early)
 {
     struct iterator *r;
     uint32_t time = 0;
@@ -343,7 +345,7 @@ static bool find_stretch(const struct filelist *files, size_t *first, size_t *en
     return *end < at;
 }
 
-static int search_eras(struct time_search *s, struct search_place *result)
+[[nodiscard]] static int search_eras(struct time_search *s, struct search_place *result)
 {
     size_t first = 0, end;
     uint64_t newest_size = result->offset;

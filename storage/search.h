@@ -18,16 +18,16 @@ struct search_place {
 
 /* The first transaction that was committed at `since` or later, or else the end of the log.
  * `since` is in seconds since 1970. */
-int search_time(struct store_sub *sub, uint32_t since, struct search_place *place,
-                struct errmsg *em);
+[[nodiscard]] int search_time(struct store_sub *sub, uint32_t since, struct search_place *place,
+                              struct errmsg *em);
 /* A place shortly before the first of these transactions. For MariaDB, each GTID also includes the
  * later GTIDs of its server. ITERATOR_PURGED: one of them is older than the oldest file. */
-int search_gtids(struct store_sub *sub, const struct gtid_set *gtids, struct search_place *place,
-                 struct errmsg *em);
+[[nodiscard]] int search_gtids(struct store_sub *sub, const struct gtid_set *gtids,
+                               struct search_place *place, struct errmsg *em);
 /* A place shortly before this position. `file` is as for iterator_open_position. */
-int search_position(struct store_sub *sub, const char *file, uint64_t position,
-                    struct search_place *place, struct errmsg *em);
-int search_end(struct store_sub *sub, struct search_place *place, struct errmsg *em);
+[[nodiscard]] int search_position(struct store_sub *sub, const char *file, uint64_t position,
+                                  struct search_place *place, struct errmsg *em);
+[[nodiscard]] int search_end(struct store_sub *sub, struct search_place *place, struct errmsg *em);
 
 /* Is `a` before `b` in the log? A place whose file is gone is before all others. */
 bool search_is_before(struct store_sub *sub, const struct search_place *a,

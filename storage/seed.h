@@ -21,7 +21,7 @@ struct seed {
 
 void seed_encode(const struct seed *seed, struct buf *out);
 /* The caller frees the seed, also after an error. */
-int seed_decode(struct seed *seed, struct cur *c, struct errmsg *em);
+[[nodiscard]] int seed_decode(struct seed *seed, struct cur *c, struct errmsg *em);
 void seed_free(struct seed *seed);
 
 #endif

@@ -42,7 +42,8 @@ static void store_free(struct store *store)
     mem_free(store);
 }
 
-static int store_open_files(struct store *store, struct checkpoint *cp, struct errmsg *em)
+[[nodiscard]] static int store_open_files(struct store *store, struct checkpoint *cp,
+                                          struct errmsg *em)
 {
     struct writer *w = &store->writer;
     struct filelist *files;

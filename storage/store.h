@@ -78,8 +78,9 @@ struct store_options {
  * newest file that the checkpoint names is missing or too short. (Older files are checked when they
  * are read.) E_VERSION: a program with another checkpoint format wrote the checkpoint. In both
  * cases nothing has been changed. */
-int store_open(struct env *loop, const char *data_dir, const struct store_options *options,
-               struct store **out, struct errmsg *em);
+[[nodiscard]] int store_open(struct env *loop, const char *data_dir,
+                             const struct store_options *options, struct store **out,
+                             struct errmsg *em);
 
 /* The raft index of a checkpoint: all jobs up to it are durable in the files. 0: there is none. It
  * is the checkpoint that store_open found, or the newest one that store_checkpoint or store_install

@@ -102,7 +102,7 @@ static void trash_run_close(struct env_msg *msg)
 
 /* ---- on the storage thread ---- */
 
-static int trash_start(struct writer *w, struct errmsg *em)
+[[nodiscard]] static int trash_start(struct writer *w, struct errmsg *em)
 {
     struct env *env;
     if (w->trash) {

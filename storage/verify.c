@@ -95,8 +95,8 @@ static unsigned version_on_disk(const struct file_check *c)
 
 /* Compares the index on disk with the new one. For a sealed file both are complete; otherwise one
  * may be longer. */
-static enum verify_verdict compare_indexes(const struct file_check *c, const struct buf *have,
-                                           struct errmsg *em)
+[[nodiscard]] static enum verify_verdict compare_indexes(const struct file_check *c,
+                                                         const struct buf *have, struct errmsg *em)
 {
     const struct verify_file *f = c->file;
     const struct buf *want = index_builder_out(c->builder);
@@ -123,7 +123,8 @@ static enum verify_verdict compare_indexes(const struct file_check *c, const str
 }
 
 /* Removes the new index if the file was purged in the meantime, because nobody else would. */
-static int drop_if_purged(const struct file_check *c, const char *path, struct errmsg *em)
+[[nodiscard]] static int drop_if_purged(const struct file_check *c, const char *path,
+                                        struct errmsg *em)
 {
     LOCAL_FILE(file);
     int rv = env_open(c->env, c->path, ENV_READ, &file, em);
@@ -133,7 +134,8 @@ static int drop_if_purged(const struct file_check *c, const char *path, struct e
 /* Replaces the index on disk by the one that the scan has made. The storage thread may do the same
  * at that time. This does no harm: it uses another temporary name, and both indexes have the same
  * bytes. */
-static int replace_index(const struct file_check *c, const char *path, struct errmsg *em)
+[[nodiscard]] static int replace_index(const struct file_check *c, const char *path,
+                                       struct errmsg *em)
 {
     const struct buf *index = index_builder_out(c->builder);
     LOCAL_STR(made) = mem_printf("%s.verify", path);
@@ -147,7 +149,8 @@ static int replace_index(const struct file_check *c, const char *path, struct er
 
 /* Handles an index that is missing or differs from the file. `em` says whether the index was made
  * again, or what has to be done. */
-static enum verify_verdict mend_index(struct file_check *c, const char *path, struct errmsg *em)
+[[nodiscard]] static enum verify_verdict mend_index(struct file_check *c, const char *path,
+                                                    struct errmsg *em)
 {
     struct errmsg why = {""};
     if (c->file->sealed && c->rebuild && !replace_index(c, path, &why)) {
@@ -162,7 +165,7 @@ static enum verify_verdict mend_index(struct file_check *c, const char *path, st
     return VERIFY_INDEX_DAMAGED;
 }
 
-static enum verify_verdict check_index(struct file_check *c, struct errmsg *em)
+[[nodiscard]] static enum verify_verdict check_index(struct file_check *c, struct errmsg *em)
 {
     LOCAL_STR(path) = index_path(c->index_dir, c->file->era, c->file->name);
     if (c->file->sealed) {
@@ -177,7 +180,7 @@ static enum verify_verdict check_index(struct file_check *c, struct errmsg *em)
 }
 
 /* Gives the verdict on a file. `rv` is the result of the last scan_open or scan_step, but not 1. */
-static enum verify_verdict judge_file(struct file_check *c, int rv, struct errmsg *em)
+[[nodiscard]] static enum verify_verdict judge_file(struct file_check *c, int rv, struct errmsg *em)
 {
     uint64_t size = 0;
     if (rv == E_CORRUPT || rv == E_NOTFOUND) {

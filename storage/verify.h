@@ -49,9 +49,10 @@ struct verify_handler {
 /* Starts the check of these files (copied; oldest first). Rate 0: as fast as possible. With
  * `rebuild`, damaged indexes of sealed files are made again. The index of the newest file is made
  * again when the daemon starts next time. */
-int verify_begin(struct env *loop, struct store *store, const struct verify_file *files, size_t n,
-                 uint64_t rate, bool rebuild, const struct verify_handler *handler, void *owner,
-                 struct verify **out, struct errmsg *em);
+[[nodiscard]] int verify_begin(struct env *loop, struct store *store,
+                               const struct verify_file *files, size_t n, uint64_t rate,
+                               bool rebuild, const struct verify_handler *handler, void *owner,
+                               struct verify **out, struct errmsg *em);
 
 /* Stops the check. Waits for the current step; no callback follows. Must not be called after
  * done(). */

@@ -181,8 +181,9 @@ static struct index_builder *load_or_begin_index(struct writer *w, const struct 
     return b;
 }
 
-static int scan_rest_of_file(struct writer *w, const char *path, struct env_file *file,
-                             const struct checkpoint *cp, struct errmsg *em)
+[[nodiscard]] static int scan_rest_of_file(struct writer *w, const char *path,
+                                           struct env_file *file, const struct checkpoint *cp,
+                                           struct errmsg *em)
 {
     struct index_builder *b = w->index.builder;
     struct scan *scan;
@@ -200,7 +201,8 @@ static int scan_rest_of_file(struct writer *w, const char *path, struct env_file
 }
 
 /* Cuts the index file to the part that was kept, and appends the new records. */
-static int write_resumed_index(struct writer *w, uint64_t era, uint64_t kept, struct errmsg *em)
+[[nodiscard]] static int write_resumed_index(struct writer *w, uint64_t era, uint64_t kept,
+                                             struct errmsg *em)
 {
     LOCAL_FILE(file);
     struct buf *out = index_builder_out(w->index.builder);

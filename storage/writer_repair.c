@@ -18,8 +18,8 @@ int writer_restore_size(struct writer *w, uint64_t era, const char *path, uint64
     return rv ? rv : dirs_sync(w->env, dirs_era(w->binlog_dir, era), em);
 }
 
-static bool find_local_file(struct writer *w, const struct fileset_file *file,
-                            struct fileset_entry *entry)
+[[nodiscard]] static bool find_local_file(struct writer *w, const struct fileset_file *file,
+                                          struct fileset_entry *entry)
 {
     size_t at;
     writer_flush(w);

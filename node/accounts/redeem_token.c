@@ -259,8 +259,8 @@ static bool redeem_address_is_valid(const struct token_request *request)
     return addr.port && !strcmp(stored, request->address);
 }
 
-static int redeem_check(const struct control *control, const char *id,
-                        const struct token_request *request, struct errmsg *em)
+[[nodiscard]] static int redeem_check(const struct control *control, const char *id,
+                                      const struct token_request *request, struct errmsg *em)
 {
     const struct record_token *t = tokens_find(control, id);
     if (!t || tokens_is_expired(control, t)) {

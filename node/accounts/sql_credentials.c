@@ -38,8 +38,9 @@ static bool read_credential_address(struct sql_call *call, char address[MEMBER_A
 }
 
 /* False: the password was encrypted with another secret. */
-static bool open_login(const struct control *control, const struct stored_login *stored,
-                       char password[SOURCE_PASSWORD_SIZE])
+[[nodiscard]] static bool open_login(const struct control *control,
+                                     const struct stored_login *stored,
+                                     char password[SOURCE_PASSWORD_SIZE])
 {
     struct seal seal = stored->seal;
     memcpy(password, stored->password, SOURCE_PASSWORD_SIZE);

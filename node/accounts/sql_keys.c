@@ -52,7 +52,7 @@ static void work_drop_keys(struct key_work *w)
     certificate_close(&w->keys.certificate);
 }
 
-static int work_load_members(struct key_work *w)
+[[nodiscard]] static int work_load_members(struct key_work *w)
 {
     member_keys_free(&w->keys.members);
     int rv = member_tls_open(w->thread, w->config, &w->keys.members, &w->why);
@@ -65,7 +65,7 @@ static int work_load_members(struct key_work *w)
 }
 
 /* The file decides, not the memory: several nodes of a test cluster may share it. */
-static int work_change_secret(struct key_work *w)
+[[nodiscard]] static int work_change_secret(struct key_work *w)
 {
     int rv = work_load_members(w);
     const struct seal_key *key = &w->keys.members.seal_key;
@@ -93,7 +93,7 @@ static int work_change_secret(struct key_work *w)
     return rv ? rv : work_load_members(w);
 }
 
-static int work_change_certificates(struct key_work *w)
+[[nodiscard]] static int work_change_certificates(struct key_work *w)
 {
     int rv = w->step == STEP_PREPARE  ? certificate_prepare_next(w->thread, w->config, &w->why)
              : w->step == STEP_SWITCH ? certificate_take_next(w->thread, w->config, &w->why)

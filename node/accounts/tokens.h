@@ -8,11 +8,13 @@
 
 /* NULL: the token is unknown or revoked. The record is valid until the next entry is applied. */
 const struct record_token *tokens_find(const struct control *control, const char *id);
-bool tokens_find_key(const struct control *control, const char *id, uint8_t key[TLS_PSK_BYTES]);
+[[nodiscard]] bool tokens_find_key(const struct control *control, const char *id,
+                                   uint8_t key[TLS_PSK_BYTES]);
 bool tokens_is_expired(const struct control *control, const struct record_token *token);
 bool tokens_account_exists(const struct control *control, const char *user); /* for any host */
 /* Can this node let the holder of such a token in? If not, `em` says why, and what to do. */
-int tokens_check_kind(const struct control *control, enum token_kind kind, struct errmsg *em);
+[[nodiscard]] int tokens_check_kind(const struct control *control, enum token_kind kind,
+                                    struct errmsg *em);
 
 /* ---- redeem_token.c ---- */
 

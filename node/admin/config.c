@@ -24,8 +24,8 @@ struct config_parsing {
     int rv;
 };
 
-static int config_put_number(const char *value, uint64_t min, uint64_t max, uint64_t *to,
-                             struct errmsg *em)
+[[nodiscard]] static int config_put_number(const char *value, uint64_t min, uint64_t max,
+                                           uint64_t *to, struct errmsg *em)
 {
     char *end;
     unsigned long long v = strtoull(value, &end, 10);
@@ -37,18 +37,18 @@ static int config_put_number(const char *value, uint64_t min, uint64_t max, uint
     return 0;
 }
 
-static int set_id(struct config *c, const char *v, struct errmsg *em)
+[[nodiscard]] static int set_id(struct config *c, const char *v, struct errmsg *em)
 {
     return config_put_number(v, 1, UINT32_MAX, &c->id, em);
 }
 
-static int set_site(struct config *c, const char *v, struct errmsg *em)
+[[nodiscard]] static int set_site(struct config *c, const char *v, struct errmsg *em)
 {
     snprintf(c->site, sizeof c->site, "%s", v);
     return site_check(v, em);
 }
 
-static int set_workers(struct config *c, const char *v, struct errmsg *em)
+[[nodiscard]] static int set_workers(struct config *c, const char *v, struct errmsg *em)
 {
     uint64_t n = 0;
     int rv = config_put_number(v, 1, WORKERS_MAX, &n, em);
@@ -67,7 +67,7 @@ unsigned config_default_workers(unsigned cores, unsigned nodes)
 }
 
 /* Reads one "ID@HOST:PORT". */
-static int set_member(struct config *c, const char *text, struct errmsg *em)
+[[nodiscard]] static int set_member(struct config *c, const char *text, struct errmsg *em)
 {
     struct env_addr addr;
     const char *at = strchr(text, '@');
@@ -96,7 +96,7 @@ static int set_member(struct config *c, const char *text, struct errmsg *em)
 }
 
 /* Reads one "HOST:PORT". */
-static int set_join_address(struct config *c, const char *text, struct errmsg *em)
+[[nodiscard]] static int set_join_address(struct config *c, const char *text, struct errmsg *em)
 {
     struct env_addr addr;
     if (c->n_join == CLUSTER_MEMBERS_MAX) {
@@ -110,9 +110,9 @@ static int set_join_address(struct config *c, const char *text, struct errmsg *e
 }
 
 /* Calls set() for each part of a list. Commas or blanks separate the parts. */
-static int set_each(struct config *c, const char *v,
-                    int (*set)(struct config *c, const char *text, struct errmsg *em),
-                    struct errmsg *em)
+[[nodiscard]] static int set_each(struct config *c, const char *v,
+                                  int (*set)(struct config *c, const char *text, struct errmsg *em),
+                                  struct errmsg *em)
 {
     LOCAL_STR(copy) = mem_str(v);
     char *rest = copy, *part;
@@ -123,7 +123,7 @@ static int set_each(struct config *c, const char *v,
     return rv;
 }
 
-static int set_level(struct config *c, const char *v, struct errmsg *em)
+[[nodiscard]] static int set_level(struct config *c, const char *v, struct errmsg *em)
 {
     static const char *const names[] = {"error", "warn", "info", "debug"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -182,8 +182,8 @@ static const struct config_key keys[] = {
     {"log", "level", CALL(set_level)},
 };
 
-static int set_text(struct config *c, const struct config_key *key, const char *value,
-                    struct errmsg *em)
+[[nodiscard]] static int set_text(struct config *c, const struct config_key *key, const char *value,
+                                  struct errmsg *em)
 {
     if (key->port) {
         return env_addr_parse(value, key->port, (struct env_addr *)(void *)((char *)c + key->at),
@@ -199,7 +199,8 @@ static int set_text(struct config *c, const struct config_key *key, const char *
     return 0;
 }
 
-static int take_key(void *arg, const char *section, const char *key, const char *value)
+[[nodiscard]] static int take_key(void *arg, const char *section, const char *key,
+                                  const char *value)
 {
     struct config_parsing *p = arg;
     if (p->rv) {
@@ -229,7 +230,8 @@ void config_defaults(struct config *c)
     snprintf(c->raft_ssl_name, sizeof c->raft_ssl_name, "holdfast");
 }
 
-static int check_config_complete(const char *name, struct config *c, struct errmsg *em)
+[[nodiscard]] static int check_config_complete(const char *name, struct config *c,
+                                               struct errmsg *em)
 {
     bool listed = false;
     c->has_mysql_listen = c->mysql_listen.host[0];

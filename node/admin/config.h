@@ -51,10 +51,11 @@ struct config {
 void config_defaults(struct config *config);
 /* Returns E_INVALID for unknown sections and keys, invalid values and missing settings. The error
  * names the file and the key, and says what is valid. */
-int config_read(const char *path, struct config *config, struct errmsg *em);
+[[nodiscard]] int config_read(const char *path, struct config *config, struct errmsg *em);
 /* Like config_read, but parses a text; used by tests and the simulator. `name` is the file name for
  * errors. */
-int config_parse(const char *name, const char *text, struct config *config, struct errmsg *em);
+[[nodiscard]] int config_parse(const char *name, const char *text, struct config *config,
+                               struct errmsg *em);
 
 /* The nodes of a machine share half of its cores among their workers. */
 unsigned config_default_workers(unsigned cores, unsigned nodes);

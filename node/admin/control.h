@@ -82,8 +82,8 @@ struct control {
 
 /* Opens the listeners that `config` names. Their connections wait at least until services_serve is
  * called. */
-int control_listen(struct env *loop, const struct config *config, struct serve **serve,
-                   struct errmsg *em);
+[[nodiscard]] int control_listen(struct env *loop, const struct config *config,
+                                 struct serve **serve, struct errmsg *em);
 
 /* Called on a worker: passes the request to the loop, which runs its statement. */
 void control_submit(struct control *control, struct sql_request *request);

@@ -125,7 +125,7 @@ bool sql_read_text(struct sql_call *call, const char *option, char *to, size_t s
 bool sql_read_public(struct sql_call *call, const char *option, char *to, size_t size);
 constexpr int SQL_TIME_SIZE = 32;
 /* Reads "2026-11-21 03:12:07" as UTC. *time: seconds since 1970. */
-bool sql_read_time(const char *text, uint32_t *time);
+[[nodiscard]] bool sql_read_time(const char *text, uint32_t *time);
 /* Writes a time as 2026-11-21T03:12:07Z, or "" for 0. */
 void sql_time_text(struct wall_time wall, char text[SQL_TIME_SIZE]);
 

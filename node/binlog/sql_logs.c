@@ -201,8 +201,8 @@ static bool take_since(struct sql_call *call, uint32_t *since)
     return text != nullptr;
 }
 
-static int search_gtid_text(struct store_sub *files, const char *text, struct search_place *place,
-                            struct errmsg *em)
+[[nodiscard]] static int search_gtid_text(struct store_sub *files, const char *text,
+                                          struct search_place *place, struct errmsg *em)
 {
     LOCAL_GTIDS(gtids) = gtid_set_new(strchr(text, ':') ? FLAVOUR_MYSQL : FLAVOUR_MARIADB);
     int rv = gtid_set_parse(gtids, text, strlen(text), em);
@@ -297,7 +297,8 @@ static void put_event(struct event_listing *l, const struct iterator_event *ev)
 }
 
 /* Returns the next event of the listing as iterator_next does. */
-static int next_event(struct event_listing *l, struct iterator_event *ev, struct errmsg *em)
+[[nodiscard]] static int next_event(struct event_listing *l, struct iterator_event *ev,
+                                    struct errmsg *em)
 {
     int rv = iterator_next(l->iterator, ev, em);
     while (rv == ITERATOR_ERA_END && l->has_since) {
@@ -318,7 +319,7 @@ static int next_event(struct event_listing *l, struct iterator_event *ev, struct
 }
 
 /* Returns 0 if the rows can be shown, or else an error. */
-static int list_events(struct event_listing *l, struct errmsg *em)
+[[nodiscard]] static int list_events(struct event_listing *l, struct errmsg *em)
 {
     struct iterator_event ev;
     uint64_t seen = 0;
@@ -350,8 +351,8 @@ static int list_events(struct event_listing *l, struct errmsg *em)
 }
 
 /* Opens the iterator at the time of SINCE, or at the position in `file` if that is later. */
-static int open_since(struct event_listing *l, const char *file, uint64_t position,
-                      struct errmsg *em)
+[[nodiscard]] static int open_since(struct event_listing *l, const char *file, uint64_t position,
+                                    struct errmsg *em)
 {
     struct store_sub *files = l->call->session->files;
     struct search_place place, named;
@@ -369,8 +370,8 @@ static int open_since(struct event_listing *l, const char *file, uint64_t positi
 
 /* Without a name, begins at the oldest local file of the newest era. Monitors ask for that all the
  * time, and must not depend on the archive. */
-static int open_file(struct event_listing *l, const char *file, uint64_t position,
-                     struct errmsg *em)
+[[nodiscard]] static int open_file(struct event_listing *l, const char *file, uint64_t position,
+                                   struct errmsg *em)
 {
     struct store_sub *sub = l->call->session->files;
     struct search_place end;

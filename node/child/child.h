@@ -42,7 +42,7 @@ struct child {
 };
 
 /* False: the program could not be started; child->result says why. */
-bool child_start(struct child *child, const char *const *argv, char **environment);
+[[nodiscard]] bool child_start(struct child *child, const char *const *argv, char **environment);
 /* Logs the child's new output. True: the child has ended; *ok is true if its exit status was 0. */
 bool child_has_ended(struct child *child, bool *ok);
 void child_signal(const struct child *child, int signal); /* does nothing unless it runs */
@@ -66,6 +66,6 @@ void command_line_begin(struct command_line *line, const char *socket);
 void command_line_add(struct command_line *line, const char *option, const char *value);
 
 /* Writes the path of a program; `name` is relative to the directory of holdfastd. */
-bool child_find_program(const char *name, char *path, size_t size);
+[[nodiscard]] bool child_find_program(const char *name, char *path, size_t size);
 
 #endif

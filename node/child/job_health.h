@@ -63,7 +63,9 @@ struct job_trouble {
 };
 
 /* Iterates over the jobs in trouble. Set *at to 0 first. */
-bool job_next_trouble(const struct job_health *h, size_t *at, struct job_trouble *trouble);
-bool job_find_trouble(const struct job_health *h, enum job_kind kind, struct job_trouble *trouble);
+[[nodiscard]] bool job_next_trouble(const struct job_health *h, size_t *at,
+                                    struct job_trouble *trouble);
+[[nodiscard]] bool job_find_trouble(const struct job_health *h, enum job_kind kind,
+                                    struct job_trouble *trouble);
 
 #endif

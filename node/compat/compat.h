@@ -17,7 +17,7 @@ bool sql_function(struct sql_call *call, const char *name, struct sql_value *arg
  * caller frees the result. NULL: the variable is unknown. */
 char *sql_variable_tell(struct sql_call *call, const char *name);
 /* Does a variable with this name exist that is not a cluster setting? */
-bool sql_variable_find_fixed(const char *name);
+[[nodiscard]] bool sql_variable_find_fixed(const char *name);
 bool sql_variable_settable(const struct sql_variable *variable);
 
 /* ---- tool_refusals.c ---- */

@@ -91,7 +91,7 @@ static void function_concat(struct sql_call *call, struct sql_value *value)
 }
 
 /* Reads "2026-12-18 10:00:00" or "10:00:00" as seconds. */
-static bool read_date_or_time(const char *text, bool *has_date, int64_t *seconds)
+[[nodiscard]] static bool read_date_or_time(const char *text, bool *has_date, int64_t *seconds)
 {
     struct tm tm = {};
     const char *end = text ? strptime(text, "%Y-%m-%d %H:%M:%S", &tm) : nullptr;

@@ -15,7 +15,7 @@
 
 /* Finds the first file of eras[i]. *at is its number in the list of files. False: the era has no
  * files. */
-static bool first_file_of_era(const struct state *state, size_t i, size_t *at)
+[[nodiscard]] static bool first_file_of_era(const struct state *state, size_t i, size_t *at)
 {
     struct filelist_file file;
     uint64_t id = state->eras[i].id;
@@ -75,7 +75,8 @@ static size_t first_era_for_start(const struct state *state, const char *start)
     return i;
 }
 
-static bool split_position(const char *at, char *name, size_t size, uint64_t *position)
+[[nodiscard]] static bool split_position(const char *at, char *name, size_t size,
+                                         uint64_t *position)
 {
     const char *colon = strrchr(at, ':');
     if (!colon || (size_t)(colon - at) >= size) {

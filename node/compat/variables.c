@@ -75,7 +75,8 @@ GETTER(gtid_mode, "%s", call->session->view->gtids_off ? "OFF" : "ON")
 /* Reads the checksum algorithm from the newest file that this node serves. The value that the
  * source has now may differ, because it may have been changed since that file was begun. A replica
  * that gets the wrong value writes a relay log that it cannot read. */
-static bool read_newest_checksum(const struct sql_call *call, enum event_checksum *checksum)
+[[nodiscard]] static bool read_newest_checksum(const struct sql_call *call,
+                                               enum event_checksum *checksum)
 {
     struct store_sub *files = call->session->files;
     const struct fileset_entry *end;

@@ -36,8 +36,8 @@ static const char *const SYNC_REASON_TEXTS[SYNC_REASONS] = {
 
 /* ---- the facts ---- */
 
-static bool durability_find_failed(const struct state *state, enum check_id check,
-                                   struct failed_check *failed)
+[[nodiscard]] static bool durability_find_failed(const struct state *state, enum check_id check,
+                                                 struct failed_check *failed)
 {
     for (size_t at = 0; servers_next_failed(state, &at, failed);) {
         if (failed->server.server_id == servers_source_id(state) && failed->row->id == check) {
@@ -47,7 +47,8 @@ static bool durability_find_failed(const struct state *state, enum check_id chec
     return false;
 }
 
-static bool durability_find_recovery_fault(const struct state *state, struct failed_check *failed)
+[[nodiscard]] static bool durability_find_recovery_fault(const struct state *state,
+                                                         struct failed_check *failed)
 {
     return durability_find_failed(state, CHECK_recovery, failed) ||
            durability_find_failed(state, CHECK_innodb_only, failed);

@@ -67,11 +67,12 @@ const char *failover_rewind_risk(struct failover *f);
 /* ---- released.c ---- */
 
 /* Reads the server_id of a release that the cluster has not stored yet; 0: there is none. */
-int released_load(struct env *env, const char *data_dir, uint32_t *server_id, struct errmsg *em);
+[[nodiscard]] int released_load(struct env *env, const char *data_dir, uint32_t *server_id,
+                                struct errmsg *em);
 /* Call it once, after failover_new, with that server_id. `data_dir` has to outlive `f`. */
 void failover_resume_release(struct failover *f, const char *data_dir, uint32_t server_id);
 /* The source is about to be released without a majority. Waits for the disk. */
-int failover_note_release(struct failover *f, struct errmsg *em);
+[[nodiscard]] int failover_note_release(struct failover *f, struct errmsg *em);
 /* For this node's reports: `released` in struct cluster_handler. */
 uint32_t failover_released(const struct failover *f);
 
@@ -161,7 +162,8 @@ struct switchover_request {
 };
 
 /* Returns false if a requested switchover is pending or running already. */
-bool failover_ask_switchover(struct failover *f, const struct switchover_request *request);
+[[nodiscard]] bool failover_ask_switchover(struct failover *f,
+                                           const struct switchover_request *request);
 const struct switchover_request *failover_switchover(const struct failover *f);
 /* Call it when the switchover hook has ended its call `hold`. */
 void failover_note_hold(struct failover *f, uint64_t change_number, bool ok);

@@ -58,8 +58,8 @@ struct jobs {
 /* Adds the login for the database servers. Its password goes into `variable`, for the child's
  * environment, which other users cannot read. The child asks the node for those of Holdfast's own
  * accounts, at each login. False: the password cannot be decrypted. */
-static bool add_login(struct jobs *j, struct command_line *line,
-                      const struct source_settings *login, struct buf *variable)
+[[nodiscard]] static bool add_login(struct jobs *j, struct command_line *line,
+                                    const struct source_settings *login, struct buf *variable)
 {
     char password[SOURCE_PASSWORD_SIZE] = "";
     if (source_password(login, cluster_seal_key(j->control->cluster), password, nullptr)) {
@@ -120,8 +120,8 @@ static void put_known_hosts(const struct control *control, enum failover_job job
     }
 }
 
-static bool start_runner(struct jobs *j, struct child *runner, enum failover_job job,
-                         const char *const *addresses, size_t n_addresses)
+[[nodiscard]] static bool start_runner(struct jobs *j, struct child *runner, enum failover_job job,
+                                       const char *const *addresses, size_t n_addresses)
 {
     const char *const words[][4] = {[JOB_FAILOVER] = {"failover"},
                                     [JOB_RESUME] = {"source", "resume"},

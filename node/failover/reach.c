@@ -21,7 +21,7 @@ struct candidate_walk {
     const struct record_server *server;
 };
 
-static bool next_candidate(const struct failover *f, struct candidate_walk *c)
+[[nodiscard]] static bool next_candidate(const struct failover *f, struct candidate_walk *c)
 {
     const struct state *state = failover_state(f);
     while ((c->server = servers_next(state, &c->at))) {

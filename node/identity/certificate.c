@@ -34,8 +34,8 @@ void certificate_find_paths(const struct config *config, struct certificate_path
              given ? "" : "/server-key.pem");
 }
 
-static int generate_pair(struct env *loop, const struct config *config, struct buf *cert,
-                         struct buf *key, struct errmsg *em)
+[[nodiscard]] static int generate_pair(struct env *loop, const struct config *config,
+                                       struct buf *cert, struct buf *key, struct errmsg *em)
 {
     char subject[65];
     const char *const names[] = {subject, "holdfast", "localhost", "127.0.0.1"};
@@ -51,16 +51,16 @@ static int generate_pair(struct env *loop, const struct config *config, struct b
                            em);
 }
 
-static int store_pair(struct env *env, const struct config *config, struct span cert,
-                      struct span key, struct errmsg *em)
+[[nodiscard]] static int store_pair(struct env *env, const struct config *config, struct span cert,
+                                    struct span key, struct errmsg *em)
 {
     int rv = env_replace_file(env, config->data_dir, "server-key.pem", key.data, key.len, em);
     return rv ? rv
               : env_replace_file(env, config->data_dir, "server-cert.pem", cert.data, cert.len, em);
 }
 
-static int make_self_signed(struct env *loop, const struct config *config, struct buf *cert,
-                            struct buf *key, struct errmsg *em)
+[[nodiscard]] static int make_self_signed(struct env *loop, const struct config *config,
+                                          struct buf *cert, struct buf *key, struct errmsg *em)
 {
     int rv = generate_pair(loop, config, cert, key, em);
     rv = rv ? rv
@@ -76,8 +76,8 @@ static int make_self_signed(struct env *loop, const struct config *config, struc
 
 /* Reads NEXT_FILE or TAKEN_FILE. *cert_len is the length of the certificate; 0: there is no file.
  */
-static int read_pair(struct env *env, const struct config *config, const char *name,
-                     struct buf *text, size_t *cert_len, struct errmsg *em)
+[[nodiscard]] static int read_pair(struct env *env, const struct config *config, const char *name,
+                                   struct buf *text, size_t *cert_len, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", config->data_dir, name);
     int rv = config->mysql_ssl_cert[0] ? E_NOTFOUND : env_read_file(env, path, text, em);
@@ -110,8 +110,8 @@ int certificate_take_next(struct env *env, const struct config *config, struct e
     return rv == E_NOTFOUND ? 0 : rv ? rv : env_sync_dir(env, config->data_dir, em);
 }
 
-static int open_rotation(struct env *env, const struct config *config, struct certificate *c,
-                         struct errmsg *em)
+[[nodiscard]] static int open_rotation(struct env *env, const struct config *config,
+                                       struct certificate *c, struct errmsg *em)
 {
     LOCAL_SECRET(taken, PAIR_MAX);
     LOCAL_SECRET(next, PAIR_MAX);
@@ -139,8 +139,8 @@ bool certificate_any_is_own(const char *pem)
     return false;
 }
 
-static int open_certificate(struct env *loop, const struct config *config, struct certificate *c,
-                            struct errmsg *em)
+[[nodiscard]] static int open_certificate(struct env *loop, const struct config *config,
+                                          struct certificate *c, struct errmsg *em)
 {
     struct certificate_paths paths;
     struct buf texts[PEM_FILES], *cert = &texts[PEM_CERT], *key = &texts[PEM_KEY];
@@ -162,8 +162,8 @@ static int open_certificate(struct env *loop, const struct config *config, struc
     return rv;
 }
 
-static int open_rsa_key(struct env *loop, const struct config *config, struct certificate *c,
-                        struct errmsg *em)
+[[nodiscard]] static int open_rsa_key(struct env *loop, const struct config *config,
+                                      struct certificate *c, struct errmsg *em)
 {
     char path[sizeof((struct certificate_paths *)0)->cert];
     struct buf key;

@@ -30,14 +30,16 @@ bool certificate_any_is_own(const char *pem);
 /* Call it at the start: it blocks. Reads the certificate files that the configuration names. If it
  * names none, uses a self-signed certificate in the data directory, and makes it if it does not
  * exist. The RSA key is always in the data directory, and is made in the same way. */
-int certificate_open(struct env *loop, const struct config *config, struct certificate *certificate,
-                     struct errmsg *em);
+[[nodiscard]] int certificate_open(struct env *loop, const struct config *config,
+                                   struct certificate *certificate, struct errmsg *em);
 void certificate_close(struct certificate *certificate);
 
 /* The two steps of a rotation; they block, and can be repeated. Afterwards call certificate_open.
  * They do nothing if the configuration names the files. */
-int certificate_prepare_next(struct env *env, const struct config *config, struct errmsg *em);
-int certificate_take_next(struct env *env, const struct config *config, struct errmsg *em);
+[[nodiscard]] int certificate_prepare_next(struct env *env, const struct config *config,
+                                           struct errmsg *em);
+[[nodiscard]] int certificate_take_next(struct env *env, const struct config *config,
+                                        struct errmsg *em);
 
 /* Reads the certificate files again, on another thread, and passes them to done(). The RSA key is
  * not read again. */

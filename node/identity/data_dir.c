@@ -36,7 +36,7 @@ void parent_directory(const char *path, char *parent, size_t size)
 
 /* Makes a new directory durable. Otherwise a loss of power could remove it, with everything in it
  * that has been acknowledged. */
-static int sync_parent(const char *dir, struct errmsg *em)
+[[nodiscard]] static int sync_parent(const char *dir, struct errmsg *em)
 {
     LOCAL_STR(parent) = mem_printf("%s/..", dir);
     int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -79,8 +79,8 @@ constexpr int IDENTITY_FORMAT = 1;
 constexpr int IDENTITY_MAX = 4096; /* maximum size of the file, bytes */
 constexpr int PATH_BYTES = 4096;
 
-static int make_identity(struct env *env, const char *data_dir, struct identity *id,
-                         struct errmsg *em)
+[[nodiscard]] static int make_identity(struct env *env, const char *data_dir, struct identity *id,
+                                       struct errmsg *em)
 {
     uint32_t number;
     uint8_t uuid[16];
@@ -128,14 +128,14 @@ static bool is_checksum_valid(const char *text)
            crc32c_of(0, text, (size_t)(line + 1 - text)) == find_identity_number(text, "sum", 16);
 }
 
-static int identity_damaged(const char *path, const char *how, struct errmsg *em)
+[[nodiscard]] static int identity_damaged(const char *path, const char *how, struct errmsg *em)
 {
     return err_set(em, E_CORRUPT,
                    "%s is damaged: %s; replace the member (holdfast member replace ID)", path, how);
 }
 
-static int parse_identity(const char *path, const char *text, struct identity *id,
-                          struct errmsg *em)
+[[nodiscard]] static int parse_identity(const char *path, const char *text, struct identity *id,
+                                        struct errmsg *em)
 {
     char value[64];
     uint8_t uuid[16];

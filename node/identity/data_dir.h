@@ -13,7 +13,7 @@ void parent_directory(const char *path, char *parent, size_t size);
 /* Locks the directory. The lock lasts until the returned descriptor is closed or the process ends.
  * `make`: makes the directory if it does not exist, and syncs its parent. Returns a negative code
  * after an error. */
-int data_dir_lock(const char *dir, bool make, struct errmsg *em);
+[[nodiscard]] int data_dir_lock(const char *dir, bool make, struct errmsg *em);
 
 /* ---- the node that the directory belongs to ---- */
 
@@ -30,13 +30,13 @@ struct identity {
 
 /* Reads the file, or makes it if it does not exist. E_INVALID: the directory belongs to a node with
  * another id. */
-int identity_open(struct env *env, const char *data_dir, uint64_t node_id,
-                  struct identity *identity, struct errmsg *em);
+[[nodiscard]] int identity_open(struct env *env, const char *data_dir, uint64_t node_id,
+                                struct identity *identity, struct errmsg *em);
 
 /* Reads the file. Before the call, set identity->node_id to the id that the directory must have, or
  * to 0 for any. E_NOTFOUND: there is no such file. E_INVALID: the directory belongs to another
  * node. */
-int identity_read(struct env *env, const char *data_dir, struct identity *identity,
-                  struct errmsg *em);
+[[nodiscard]] int identity_read(struct env *env, const char *data_dir, struct identity *identity,
+                                struct errmsg *em);
 
 #endif

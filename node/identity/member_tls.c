@@ -26,7 +26,7 @@ constexpr int ROUNDS = 200000; /* of the key derivation */
 /* A node that has neither a secret nor certificates must be the only member, and must listen on a
  * loopback address. Otherwise anybody who can reach it, or has a login on this machine, could
  * pretend to be a member. */
-static int check_alone(const struct config *config, struct errmsg *em)
+[[nodiscard]] static int check_alone(const struct config *config, struct errmsg *em)
 {
     const char *host = config->raft_listen.port ? config->raft_listen.host : "127.0.0.1";
     if (config->n_initial > 1 || config->n_join) {
@@ -46,8 +46,9 @@ static int check_alone(const struct config *config, struct errmsg *em)
  * derivation is slow on purpose: it takes about a tenth of a second. A node does it only at its
  * start, and in a rotation. Somebody who has recorded a connection or has a backup of the data
  * directory needs this time for every secret that he tries. */
-static int derive_key(const struct config *config, struct span secret, struct tls_psk *psk,
-                      struct seal_key *seal_key, struct errmsg *em)
+[[nodiscard]] static int derive_key(const struct config *config, struct span secret,
+                                    struct tls_psk *psk, struct seal_key *seal_key,
+                                    struct errmsg *em)
 {
     static const char purpose[] = "holdfast members";
     if (PKCS5_PBKDF2_HMAC((const char *)secret.data, (int)secret.len,
@@ -61,8 +62,8 @@ static int derive_key(const struct config *config, struct span secret, struct tl
     return 0;
 }
 
-static int use_member_secret(const struct config *config, struct member_keys *keys,
-                             struct errmsg *em)
+[[nodiscard]] static int use_member_secret(const struct config *config, struct member_keys *keys,
+                                           struct errmsg *em)
 {
     struct tls_psk psks[2] = {{}};
     struct seal_key other = {};
@@ -83,8 +84,8 @@ static int use_member_secret(const struct config *config, struct member_keys *ke
     return rv;
 }
 
-static int open_member_certificates(struct env *env, const struct config *config,
-                                    struct peers_tls *tls, struct errmsg *em)
+[[nodiscard]] static int open_member_certificates(struct env *env, const struct config *config,
+                                                  struct peers_tls *tls, struct errmsg *em)
 {
     const char *const paths[PEM_FILES] = {config->raft_ssl_ca, config->raft_ssl_cert,
                                           config->raft_ssl_key};
@@ -111,8 +112,8 @@ static int open_member_certificates(struct env *env, const struct config *config
 }
 
 /* Does everything but the slow derivation. */
-static int read_member_files(struct env *env, const struct config *config, struct member_keys *keys,
-                             struct errmsg *em)
+[[nodiscard]] static int read_member_files(struct env *env, const struct config *config,
+                                           struct member_keys *keys, struct errmsg *em)
 {
     const char *path = config->raft_secret_file;
     *keys = (struct member_keys){.is_read = true,

@@ -27,10 +27,10 @@ struct node_keys {
 };
 
 /* Reads the files of the configuration, which blocks. Call member_keys_free also after an error. */
-int member_tls_open(struct env *env, const struct config *config, struct member_keys *keys,
-                    struct errmsg *em);
+[[nodiscard]] int member_tls_open(struct env *env, const struct config *config,
+                                  struct member_keys *keys, struct errmsg *em);
 void member_keys_free(struct member_keys *keys);
 /* Finds the same errors, but quickly. */
-int member_tls_check(struct env *env, const struct config *config, struct errmsg *em);
+[[nodiscard]] int member_tls_check(struct env *env, const struct config *config, struct errmsg *em);
 
 #endif

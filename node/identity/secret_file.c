@@ -25,7 +25,7 @@ static struct span span_trimmed(const uint8_t *data, size_t n)
     return (struct span){data, n};
 }
 
-static bool file_split_at(struct secret_file *file, const char *mark)
+[[nodiscard]] static bool file_split_at(struct secret_file *file, const char *mark)
 {
     const uint8_t *begin = file->current.data, *end = begin + file->current.len;
     const uint8_t *at = memmem(begin, file->current.len, mark, strlen(mark));
@@ -74,8 +74,8 @@ static bool is_of_other_cluster(const char *path, const struct config *own,
 }
 
 /* The other cluster could not read its passwords after its next start. */
-static int check_is_own(const struct config *config, const uint16_t ports[CLUSTER_MEMBERS_MAX],
-                        struct errmsg *em)
+[[nodiscard]] static int check_is_own(const struct config *config,
+                                      const uint16_t ports[CLUSTER_MEMBERS_MAX], struct errmsg *em)
 {
     const char *slash = strrchr(config->path, '/');
     LOCAL_STR(pattern) = mem_printf("%.*s*.conf", slash ? (int)(slash + 1 - config->path) : 0,

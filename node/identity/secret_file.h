@@ -21,11 +21,12 @@ struct secret_file {
 };
 
 /* Appends the text of the file to `text`, without the white space at its end. */
-int secret_file_read(struct env *env, const char *path, struct buf *text, struct secret_file *file,
-                     struct errmsg *em);
+[[nodiscard]] int secret_file_read(struct env *env, const char *path, struct buf *text,
+                                   struct secret_file *file, struct errmsg *em);
 /* `ports` are those of this cluster's members. A file that another cluster on this machine reads
  * too is refused. */
-int secret_file_write(struct env *env, const struct config *config, const struct secret_file *file,
-                      const uint16_t ports[CLUSTER_MEMBERS_MAX], struct errmsg *em);
+[[nodiscard]] int secret_file_write(struct env *env, const struct config *config,
+                                    const struct secret_file *file,
+                                    const uint16_t ports[CLUSTER_MEMBERS_MAX], struct errmsg *em);
 
 #endif

@@ -199,7 +199,7 @@ void monitor_propose(struct monitor *m, struct buf *entry);
 void monitor_propose_record(struct monitor *m, const struct record *record);
 /* Finds the address of the source. While the source is not followed, the link only knows the
  * configured hosts, which may be a list. The first of them is used then. */
-bool monitor_find_source(const struct monitor *m, struct source_status *link);
+[[nodiscard]] bool monitor_find_source(const struct monitor *m, struct source_status *link);
 /* Begins the next task that is due, if the connection is idle. */
 void monitor_next_step(struct monitor *m);
 
@@ -217,7 +217,7 @@ void monitor_fail_requests(struct monitor *m, enum monitor_question question,
 void monitor_switch_semi_sync_off(struct monitor *m);
 void monitor_send_gtid_request(struct monitor *m);
 /* NULL: `text` is NULL or invalid. */
-struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text);
+[[nodiscard]] struct gtid_set *monitor_parse_gtids(enum flavour flavour, const char *text);
 
 /* ---- monitor_checks.c */
 

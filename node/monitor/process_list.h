@@ -49,7 +49,8 @@ struct process_summary {
 };
 
 /* Updates the summary of the previous list, or a zeroed one. False: `list` is no process list. */
-bool process_list_summarize(struct process_summary *summary, const struct result *list,
-                            const struct process_context *context);
+[[nodiscard]] bool process_list_summarize(struct process_summary *summary,
+                                          const struct result *list,
+                                          const struct process_context *context);
 
 #endif

@@ -17,14 +17,15 @@
 #include <string.h>
 #include <unistd.h>
 
-static int check_directory(const char *path, const char *key, struct errmsg *em)
+[[nodiscard]] static int check_directory(const char *path, const char *key, struct errmsg *em)
 {
     return access(path, W_OK | X_OK)
                ? err_set(em, E_INVALID, "%s: cannot write to the directory %s: %m", key, path)
                : 0;
 }
 
-static int check_certificate(struct env *env, const struct config *config, struct errmsg *em)
+[[nodiscard]] static int check_certificate(struct env *env, const struct config *config,
+                                           struct errmsg *em)
 {
     const char *const paths[PEM_FILES] = {config->mysql_ssl_ca, config->mysql_ssl_cert,
                                           config->mysql_ssl_key};
@@ -40,7 +41,7 @@ static int check_certificate(struct env *env, const struct config *config, struc
     return rv;
 }
 
-static int check_tls(struct env *env, const struct config *config, struct errmsg *em)
+[[nodiscard]] static int check_tls(struct env *env, const struct config *config, struct errmsg *em)
 {
     int rv = member_tls_check(env, config, em);
     /* If no certificate is configured, there is nothing to check: the first start makes one. */

@@ -209,7 +209,7 @@ static bool is_confirmed(void)
     return !strcmp(answer, "yes");
 }
 
-static int force_new_cluster(struct recover *r, const char *dir, bool yes)
+[[nodiscard]] static int force_new_cluster(struct recover *r, const char *dir, bool yes)
 {
     struct errmsg em;
     char before[UUID_TEXT_SIZE];
@@ -243,7 +243,7 @@ static int force_new_cluster(struct recover *r, const char *dir, bool yes)
 
 /* ---- the program ---- */
 
-static int check_is_data_dir(const char *dir, struct errmsg *em)
+[[nodiscard]] static int check_is_data_dir(const char *dir, struct errmsg *em)
 {
     struct stat st;
     LOCAL_STR(path) = mem_printf("%s/node", dir);
@@ -254,7 +254,7 @@ static int check_is_data_dir(const char *dir, struct errmsg *em)
     return 0;
 }
 
-static int recover_in_env(struct env *env, const char *dir, bool yes)
+[[nodiscard]] static int recover_in_env(struct env *env, const char *dir, bool yes)
 {
     struct errmsg em;
     struct identity id = {};

@@ -49,7 +49,7 @@ static int damaged(const char *what)
 
 /* ---- log entries ---- */
 
-static int print_events(struct cur *body)
+[[nodiscard]] static int print_events(struct cur *body)
 {
     struct entry_events e;
     int rv = entry_read_events(body, &e);
@@ -68,7 +68,7 @@ static int print_events(struct cur *body)
     return rv;
 }
 
-static int print_file(struct cur *body)
+[[nodiscard]] static int print_file(struct cur *body)
 {
     struct entry_file f;
     int rv = entry_read_file(body, &f);
@@ -83,7 +83,7 @@ static int print_file(struct cur *body)
     return rv;
 }
 
-static int print_imported(struct cur *body)
+[[nodiscard]] static int print_imported(struct cur *body)
 {
     LOCAL_GTIDS(gtids) = nullptr;
     uint64_t era;
@@ -94,7 +94,7 @@ static int print_imported(struct cur *body)
     return rv;
 }
 
-static int print_member(struct cur *body)
+[[nodiscard]] static int print_member(struct cur *body)
 {
     static const char *const verbs[] = {"?", "plan", "done", "level"}, *const goals[] = {
                                                                            "none", "voter",
@@ -115,7 +115,7 @@ static void print_record(const char *before, const struct record *record, const 
     printf("%s%s%s", before, buf_cstr(&text), after);
 }
 
-static int print_small(const struct entry_head *head, struct cur *body)
+[[nodiscard]] static int print_small(const struct entry_head *head, struct cur *body)
 {
     struct entry_setting setting;
     struct record record;
@@ -184,7 +184,7 @@ static int print_small(const struct entry_head *head, struct cur *body)
     return rv;
 }
 
-static int print_server_events(struct cur *body)
+[[nodiscard]] static int print_server_events(struct cur *body)
 {
     struct entry_server e;
     int rv = entry_read_server(body, &e);
@@ -195,7 +195,7 @@ static int print_server_events(struct cur *body)
     return rv;
 }
 
-static int print_entry(const uint8_t *data, size_t n)
+[[nodiscard]] static int print_entry(const uint8_t *data, size_t n)
 {
     static const char *const names[] = {"?",        "noop",          "file",   "events",   "source",
                                         "user",     "setting",       "alarm",  "purge",    "member",
@@ -227,7 +227,7 @@ static void print_server(uint64_t id, const char *address, int role)
     printf(" %" PRIu64 "@%s(%s)", id, address, role_text(role));
 }
 
-static int print_members(const uint8_t *data, size_t n)
+[[nodiscard]] static int print_members(const uint8_t *data, size_t n)
 {
     struct raft_configuration c;
     int rv = configuration_decode(data, n, &c);
@@ -241,7 +241,7 @@ static int print_members(const uint8_t *data, size_t n)
 
 /* ---- raft/wal-EPOCH ---- */
 
-static int print_wal(struct buf *b)
+[[nodiscard]] static int print_wal(struct buf *b)
 {
     struct wal_header header;
     if (!wal_header_get(b->data, b->len, &header)) {
@@ -291,7 +291,7 @@ static int print_files(const struct filelist *files)
     return 0;
 }
 
-static int print_state(struct cur *c)
+[[nodiscard]] static int print_state(struct cur *c)
 {
     struct state *s;
     int rv = state_decode(c, &s);
@@ -325,7 +325,7 @@ static int print_state(struct cur *c)
     return 0;
 }
 
-static int print_snapshot(struct env *env, const char *path)
+[[nodiscard]] static int print_snapshot(struct env *env, const char *path)
 {
     char dir[PATH_BYTES];
     struct snapshot s = {};
@@ -351,7 +351,7 @@ static int print_snapshot(struct env *env, const char *path)
 
 /* ---- binlog/checkpoint, binlog/files.LIST, index/ERA/NAME.idx ---- */
 
-static int print_checkpoint(const struct buf *b)
+[[nodiscard]] static int print_checkpoint(const struct buf *b)
 {
     struct checkpoint cp;
     struct errmsg em;
@@ -364,7 +364,7 @@ static int print_checkpoint(const struct buf *b)
     return 0;
 }
 
-static int print_list(const struct buf *b)
+[[nodiscard]] static int print_list(const struct buf *b)
 {
     struct filelist *files;
     struct errmsg em;
@@ -377,7 +377,7 @@ static int print_list(const struct buf *b)
     return read < b->len ? damaged("the end of the list") : 0;
 }
 
-static int print_index(const struct buf *b)
+[[nodiscard]] static int print_index(const struct buf *b)
 {
     /* index_walk_begin needs the era and the name of the binlog file. They are in the head of the
      * index: see storage/index.h. */
@@ -427,7 +427,7 @@ static bool begins_with(const struct buf *b, const char *magic, size_t n)
     return b->len >= n && memcmp(b->data, magic, n) == 0;
 }
 
-static int print_by_kind(struct env *env, const char *path, struct buf *b)
+[[nodiscard]] static int print_by_kind(struct env *env, const char *path, struct buf *b)
 {
     const char *name = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
     if (begins_with(b, "HDLSWAL1", 8)) {

@@ -19,7 +19,8 @@
 
 #define COPY_TEXT(to, from) snprintf(to, sizeof to, "%s", from)
 
-static int seed_make_state(const struct seed *seed, struct state *s, struct errmsg *em)
+[[nodiscard]] static int seed_make_state(const struct seed *seed, struct state *s,
+                                         struct errmsg *em)
 {
     size_t newest = filelist_count(seed->files) - 1;
     struct filelist_file file;
@@ -42,8 +43,8 @@ static int seed_make_state(const struct seed *seed, struct state *s, struct errm
     return filelist_before(s->files, newest, &s->file.before, em);
 }
 
-static int seed_make_store(struct env *env, const char *data_dir, const struct seed *seed,
-                           uint64_t era, struct errmsg *em)
+[[nodiscard]] static int seed_make_store(struct env *env, const char *data_dir,
+                                         const struct seed *seed, uint64_t era, struct errmsg *em)
 {
     LOCAL_STR(binlog_dir) = mem_printf("%s/binlog", data_dir);
     LOCAL_STR(index_dir) = mem_printf("%s/index", data_dir);

@@ -106,7 +106,7 @@ static void landlock_allow(const struct rule_set *set, const char *path, uint64_
     }
 }
 
-static int landlock_apply(const struct confinement *c, struct errmsg *em)
+[[nodiscard]] static int landlock_apply(const struct confinement *c, struct errmsg *em)
 {
     long version = landlock_version();
     struct {

@@ -24,7 +24,7 @@ struct confinement {
 };
 
 /* Without Landlock it succeeds, but the files are not restricted. */
-int confine(const struct confinement *c, struct errmsg *em);
+[[nodiscard]] int confine(const struct confinement *c, struct errmsg *em);
 bool confine_has_landlock(void);
 
 #endif

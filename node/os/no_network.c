@@ -26,7 +26,7 @@ static struct {
 } namespaces[] = {{"user", CLONE_NEWUSER, 0}, {"ipc", CLONE_NEWIPC, 0}, {"net", CLONE_NEWNET, 0}};
 constexpr int N_NAMESPACES = sizeof namespaces / sizeof *namespaces;
 
-static bool no_network_write(const char *path, const char *text)
+[[nodiscard]] static bool no_network_write(const char *path, const char *text)
 {
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     bool is_written = fd >= 0 && write(fd, text, strlen(text)) > 0;
@@ -65,7 +65,7 @@ static int no_network_hold(void *)
 
 /* Starts a child that creates the namespaces, and opens them through /proc. The child sends one
  * byte when they exist, and exits when this process closes the socket. */
-static bool no_network_create(void)
+[[nodiscard]] static bool no_network_create(void)
 {
     int ends[2];
     char byte = 0;

@@ -8,9 +8,9 @@
 #include "protocol/base/err.h"
 
 /* Creates that network at the first call. Returns false if the kernel does not allow it. */
-bool no_network_make(void);
+[[nodiscard]] bool no_network_make(void);
 /* For process.c, before a child changes its user or closes its descriptors. Does nothing unless
  * no_network_make has succeeded. */
-int no_network_enter(struct errmsg *em);
+[[nodiscard]] int no_network_enter(struct errmsg *em);
 
 #endif

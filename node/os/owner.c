@@ -37,9 +37,9 @@ struct path_walk {
     unsigned links;
 };
 
-static int walk_path(struct path_walk *w, const char *path);
+[[nodiscard]] static int walk_path(struct path_walk *w, const char *path);
 
-static int walk_link(struct path_walk *w, int link, uid_t uid)
+[[nodiscard]] static int walk_link(struct path_walk *w, int link, uid_t uid)
 {
     char target[PATH_MAX] = "";
     if (uid && w->link_owner && uid != w->link_owner) {
@@ -53,7 +53,7 @@ static int walk_link(struct path_walk *w, int link, uid_t uid)
 }
 
 /* The walk_ functions return 0 or an errno value. */
-static int walk_name(struct path_walk *w, const char *name)
+[[nodiscard]] static int walk_name(struct path_walk *w, const char *name)
 {
     struct statfs fs;
     struct stat st;
@@ -88,7 +88,7 @@ static int walk_path(struct path_walk *w, const char *path)
     return failure;
 }
 
-static int walk_from_top(struct path_walk *w, const char *path)
+[[nodiscard]] static int walk_from_top(struct path_walk *w, const char *path)
 {
     char here[PATH_MAX] = "";
     *w = (struct path_walk){.fd = -1};
@@ -162,7 +162,7 @@ int owner_open(const char *path, struct owner *owner)
 
 /* `saved`: the ids to which the process can return. The real ids change too, because access(2)
  * judges by them. */
-static bool owner_set_ids(struct owner owner, struct owner saved)
+[[nodiscard]] static bool owner_set_ids(struct owner owner, struct owner saved)
 {
     const struct passwd *user = getpwuid(owner.uid);
     bool is_set = !(user ? initgroups(user->pw_name, owner.gid) : setgroups(0, nullptr)) &&

@@ -23,12 +23,13 @@ struct owner {
  * directory above it. Two cases are refused, because they would let a user choose whose privileges
  * are used: that user's symbolic link to something of another user, and a directory of root inside
  * that user's directory. A failure also sets errno. */
-int owner_find(const char *path, struct owner *owner, struct errmsg *em);
+[[nodiscard]] int owner_find(const char *path, struct owner *owner, struct errmsg *em);
 
 /* Becomes that user irreversibly, with the user's groups. The user can neither trace the process
  * nor read its memory, and programs that it starts do not inherit root's environment. */
-int owner_become(struct owner owner, struct errmsg *em);
-int owner_become_of(const char *path, struct errmsg *em); /* owner_find and owner_become */
+[[nodiscard]] int owner_become(struct owner owner, struct errmsg *em);
+/* owner_find and owner_become */
+[[nodiscard]] int owner_become_of(const char *path, struct errmsg *em);
 
 /* The user as whom root reads an archive. It has no entry in the user database, so that it owns no
  * file, and no other process can trace a downloader and learn the archive's key. The result is the
@@ -43,12 +44,12 @@ struct owner owner_of_sandbox(void);
  * again afterwards, for example to write to /etc. The end of the block preserves errno. */
 #define AS_OWNER(owner) \
     __attribute__((cleanup(owner_end_block), unused)) bool was_root = owner_begin_block(owner)
-bool owner_begin_block(struct owner owner);
+[[nodiscard]] bool owner_begin_block(struct owner owner);
 void owner_end_block(const bool *was_root);
 
 /* Opens a configuration file for reading, which has to happen before it is known whom to become.
  * A link that owner_find refuses is followed with the privileges of the link's owner. `owner` may
  * be NULL. Returns -1 with errno on failure. */
-int owner_open(const char *path, struct owner *owner);
+[[nodiscard]] int owner_open(const char *path, struct owner *owner);
 
 #endif

@@ -30,7 +30,7 @@ struct start_report {
     struct errmsg em;
 };
 
-static int process_cannot_start(int error, struct errmsg *em)
+[[nodiscard]] static int process_cannot_start(int error, struct errmsg *em)
 {
     (void)err_errno(em, error, "cannot start a process");
     return E_AGAIN;
@@ -80,7 +80,7 @@ void process_renew_death_signal(void)
 
 /* Copies a descriptor to a number that the child's dup2 calls do not overwrite. One that is not
  * open, such as PROCESS_DEV_NULL, stands for /dev/null. */
-static int process_copy_fd(int fd)
+[[nodiscard]] static int process_copy_fd(int fd)
 {
     int copy = fcntl(fd, F_DUPFD_CLOEXEC, PROCESS_FDS_MAX);
     if (copy < 0 && errno == EBADF && (fd = open("/dev/null", O_RDWR | O_CLOEXEC)) >= 0) {
@@ -91,7 +91,8 @@ static int process_copy_fd(int fd)
 }
 
 /* Runs in the child. *report is a descriptor that has to stay open, or -1. */
-static int process_place_fds(const struct process_options *o, int *report, struct errmsg *em)
+[[nodiscard]] static int process_place_fds(const struct process_options *o, int *report,
+                                           struct errmsg *em)
 {
     for (int i = 0; i < o->n_fds; i++) {
         if (dup2(o->fds[i], i) < 0) {
@@ -109,7 +110,8 @@ static int process_place_fds(const struct process_options *o, int *report, struc
 
 /* ---- posix_spawn ---- */
 
-static int process_spawn(const struct process_options *o, pid_t *pid, struct errmsg *em)
+[[nodiscard]] static int process_spawn(const struct process_options *o, pid_t *pid,
+                                       struct errmsg *em)
 {
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
@@ -162,7 +164,8 @@ static void process_drop_handlers(int default_signal)
     }
 }
 
-static int process_apply_options(const struct process_options *o, int *report, struct errmsg *em)
+[[nodiscard]] static int process_apply_options(const struct process_options *o, int *report,
+                                               struct errmsg *em)
 {
     if ((o->group == PROCESS_OWN_SESSION && setsid() < 0) ||
         (o->group == PROCESS_OWN_GROUP && setpgid(0, 0))) {
@@ -178,7 +181,7 @@ static int process_apply_options(const struct process_options *o, int *report, s
     return rv || !o->prepare ? rv : o->prepare(o->arg, em);
 }
 
-static int process_exec(const struct process_options *o, struct errmsg *em)
+[[nodiscard]] static int process_exec(const struct process_options *o, struct errmsg *em)
 {
     char *const *environment = o->environment ? o->environment : environ;
     if (o->program_fd) {
@@ -219,7 +222,7 @@ static bool process_has_steps(const struct process_options *o)
     return o->has_no_network || o->owner.uid || o->dir || o->prepare;
 }
 
-static int process_read_report(int socket, pid_t *pid, struct errmsg *em)
+[[nodiscard]] static int process_read_report(int socket, pid_t *pid, struct errmsg *em)
 {
     struct start_report failure;
     (void)TEMP_FAILURE_RETRY(poll(&(struct pollfd){.fd = socket, .events = POLLIN}, 1, REPORT_MS));
@@ -231,7 +234,8 @@ static int process_read_report(int socket, pid_t *pid, struct errmsg *em)
     return err_set(em, failure.code, "%.*s", ERRMSG_MAX - 1, failure.em.text);
 }
 
-static int process_fork(const struct process_options *o, pid_t *pid, struct errmsg *em)
+[[nodiscard]] static int process_fork(const struct process_options *o, pid_t *pid,
+                                      struct errmsg *em)
 {
     int ends[2] = {-1, -1};
     pid_t parent = getpid();

@@ -113,7 +113,8 @@ static bool has_room_for_file(const struct table *t)
 }
 
 /* `Stored` is the number of bytes of the file that the archive is known to have. */
-static int describe_files(const struct file_listing *l, struct table *t, struct errmsg *em)
+[[nodiscard]] static int describe_files(const struct file_listing *l, struct table *t,
+                                        struct errmsg *em)
 {
     size_t n = filelist_count(l->files);
     struct filelist_file previous = {.era = 0};

@@ -11,8 +11,8 @@
 
 #include <stdio.h>
 
-static int find_first_file(const struct filelist *files, struct gtid_set *backup, size_t *at,
-                           struct gtid_set **before, struct errmsg *em)
+[[nodiscard]] static int find_first_file(const struct filelist *files, struct gtid_set *backup,
+                                         size_t *at, struct gtid_set **before, struct errmsg *em)
 {
     struct filelist_file earlier;
     int rv = filelist_search(files, filelist_count(files), iterator_has_all_before, backup, at, em);

@@ -36,11 +36,11 @@ struct budget_part {
 
 /* Sets the memory that the session holds to `bytes`. False: that is too much, and nothing changes.
  * Less than before is always accepted. */
-bool budget_take(struct budget *budget, struct budget_part *part, size_t bytes);
+[[nodiscard]] bool budget_take(struct budget *budget, struct budget_part *part, size_t bytes);
 /* From now on, counts the session against this account, which may have `reserve` connections
  * beyond the limits. False: it has too many. */
-bool budget_log_in(struct budget *budget, struct budget_part *part, const char *account,
-                   size_t reserve);
+[[nodiscard]] bool budget_log_in(struct budget *budget, struct budget_part *part,
+                                 const char *account, size_t reserve);
 void budget_log_out(struct budget *budget, struct budget_part *part);
 
 #endif

@@ -108,7 +108,7 @@ static void dump_read_from(struct dump *d, struct iterator *next)
  * The sources of both eras may count their files from 1 on. So a file of the new era could
  * overwrite an older one in the copy. If the program asked for ERA.FILE, it gets names in that form
  * for all files. If not, an error tells it to use that form. */
-static int copy_next_era(struct dump *d, struct errmsg *em)
+[[nodiscard]] static int copy_next_era(struct dump *d, struct errmsg *em)
 {
     struct iterator *next;
     uint64_t era, offset;
@@ -128,7 +128,7 @@ static int copy_next_era(struct dump *d, struct errmsg *em)
 }
 
 /* A search does not wait at the end of an era: the next one may never get a new transaction. */
-static int search_next_era(struct dump *d, struct errmsg *em)
+[[nodiscard]] static int search_next_era(struct dump *d, struct errmsg *em)
 {
     struct iterator *next;
     int rv = iterator_open_next_once(d->iterator, &next, em);
@@ -141,7 +141,7 @@ static int search_next_era(struct dump *d, struct errmsg *em)
 
 /* A dump by position has reached the end of an era. It continues with the first transaction of the
  * next era that is new to the replica. Until there is one, the dump stays at the end of its era. */
-static int cross_era(struct dump *d, struct errmsg *em)
+[[nodiscard]] static int cross_era(struct dump *d, struct errmsg *em)
 {
     const char *program = d->session->program;
     if (d->is_search) {
@@ -187,7 +187,7 @@ static void dump_iterator_failed(struct dump *d, int rv, const struct errmsg *em
 
 /* Sends the next whole transactions at once, unless some of their events have to be looked at one
  * by one. Returns the same as iterator_next_run. */
-static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
+[[nodiscard]] static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 {
     struct iterator_run run;
     if (d->left || d->skipped || d->leaving_out || d->until || d->limit.era ||
@@ -203,7 +203,7 @@ static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 
 /* Sends what comes next: whole transactions or a piece of a large event, of at most `max` bytes, or
  * a single event. Returns > 0; 0 at the watermark; or an error. */
-static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
+[[nodiscard]] static int send_next_event(struct dump *d, size_t max, struct errmsg *em)
 {
     struct iterator_event ev;
     if (dump_filter_is_busy(d)) {

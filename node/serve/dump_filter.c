@@ -190,8 +190,8 @@ static bool put_filtered_event(struct dump *d)
 }
 
 /* Returns what filter_feed returns. After an error, the dump is over. */
-static int feed_event(struct dump *d, const struct event_format *format, const uint8_t *event,
-                      bool is_whole, uint64_t start)
+[[nodiscard]] static int feed_event(struct dump *d, const struct event_format *format,
+                                    const uint8_t *event, bool is_whole, uint64_t start)
 {
     struct errmsg em;
     int rv = filter_feed(d->filter, format, event, is_whole, start, &em);

@@ -167,7 +167,7 @@ void dump_close(struct dump *d);
 /* ---- dump_start.c */
 
 /* Makes a dump from the command. NULL: the client got an error; the session may be over. */
-struct dump *dump_new(struct session *session, const struct packet *packet);
+[[nodiscard]] struct dump *dump_new(struct session *session, const struct packet *packet);
 void dump_enter(struct dump *d, enum dump_phase next);
 /* Opens the iterator, and tells the replica where it begins. False: the dump has to wait, or is
  * over. */
@@ -197,7 +197,7 @@ void dump_put_position(struct dump *d, uint64_t era, const char *file, uint64_t 
 void dump_put_run(struct dump *d, const struct iterator_run *run);
 /* Puts the next piece of a large event, at most `max` bytes. Returns 0 or an error of the
  * iterator. */
-int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
+[[nodiscard]] int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
 /* Tells the replica up to which position transactions were left out. */
 void dump_put_skipped(struct dump *d);
 /* Tells the replica that it has all transactions up to its UNTIL position. */
@@ -219,7 +219,7 @@ enum dump_rewrite dump_rewrite(struct dump *d, const struct iterator_event *even
 /* ---- dump_until.c */
 
 /* Reads @slave_until_gtid. False: it is invalid. */
-bool dump_until_set(struct dump *d, const char *text);
+[[nodiscard]] bool dump_until_set(struct dump *d, const char *text);
 /* True: the transaction with this GTID is not sent, because it is after the end that the replica
  * gave for its domain, or because the replica gave none. Also notes when a domain reaches its
  * end. */
@@ -252,7 +252,7 @@ bool dump_filter_event(struct dump *d, const struct iterator_event *event,
 /* While this is true, call dump_filter_continue, and read no other event. That function returns 1
  * or an error of the iterator. */
 bool dump_filter_is_busy(const struct dump *d);
-int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em);
+[[nodiscard]] int dump_filter_continue(struct dump *d, size_t max, struct errmsg *em);
 /* Call this at the end of each turn: counts the memory that the dump keeps, and frees the rest. */
 void dump_filter_count_memory(struct dump *d);
 /* True: the dump must not begin a large event now, because other dumps hold too much memory. */

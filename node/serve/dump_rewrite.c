@@ -77,7 +77,7 @@ static enum dump_rewrite choose_rewrite(const struct dump *d, const struct itera
 
 /* Makes an event that does nothing: an SQL comment, or a user variable if there is no room for a
  * statement. */
-static bool make_dummy(uint8_t *event, size_t n, uint8_t type)
+[[nodiscard]] static bool make_dummy(uint8_t *event, size_t n, uint8_t type)
 {
     static const char name[] = "!dummyvar";
     uint8_t *body = event + EVENT_HEADER_SIZE;
@@ -106,7 +106,7 @@ static bool make_dummy(uint8_t *event, size_t n, uint8_t type)
 
 /* Makes a BEGIN of the same length as the GTID event. The bytes that are left over go into a status
  * variable that has no effect: an empty time zone, or a catalog, which replicas do not use. */
-static bool make_begin(uint8_t *event, size_t n)
+[[nodiscard]] static bool make_begin(uint8_t *event, size_t n)
 {
     static const char text[] = "BEGIN";
     uint8_t *body = event + EVENT_HEADER_SIZE;

@@ -43,7 +43,7 @@ void dump_enter(struct dump *d, enum dump_phase next)
 /* ---- opening ---- */
 
 /* Splits "base.000123" into the length of its base name and the number. */
-static bool split_name(const char *name, size_t *base, unsigned long long *number)
+[[nodiscard]] static bool split_name(const char *name, size_t *base, unsigned long long *number)
 {
     const char *dot = strrchr(name, '.');
     if (!dot || !dot[1] || strspn(dot + 1, "0123456789") != strlen(dot + 1) ||

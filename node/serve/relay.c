@@ -258,8 +258,8 @@ static void ask_for_position(struct relay *r)
 }
 
 /* Finds the first transaction in this node's files that is not in `have`, or else their end. */
-static int find_place(struct store_sub *files, const struct gtid_set *have,
-                      struct sql_position *position, struct errmsg *em)
+[[nodiscard]] static int find_place(struct store_sub *files, const struct gtid_set *have,
+                                    struct sql_position *position, struct errmsg *em)
 {
     const struct fileset_entry *newest;
     struct iterator *iterator = nullptr;

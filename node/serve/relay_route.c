@@ -176,7 +176,7 @@ static enum relay_route refine_route(enum relay_route route, struct sql_call *he
 }
 
 /* Removes the semicolons at the end. False: there is another one, so a second statement follows. */
-static bool trim_to_one_statement(struct sql_tokens *all)
+[[nodiscard]] static bool trim_to_one_statement(struct sql_tokens *all)
 {
     while (all->n && sql_is_mark(&all->tokens[all->n - 1], ";")) {
         all->tokens[--all->n].kind = TOKEN_END;

@@ -665,8 +665,8 @@ size_t serve_sessions(const struct serve *serve)
 
 static void worker_closed(struct worker *worker);
 
-static int spawn_workers(struct serve *serve, struct store *store, struct view *view,
-                         struct errmsg *em)
+[[nodiscard]] static int spawn_workers(struct serve *serve, struct store *store, struct view *view,
+                                       struct errmsg *em)
 {
     unsigned n = serve->host.workers;
     n = n == 0 ? 1 : n > WORKERS_MAX ? WORKERS_MAX : n;
@@ -694,8 +694,8 @@ static int spawn_workers(struct serve *serve, struct store *store, struct view *
     return 0;
 }
 
-static int open_listeners(struct serve *serve, const struct env_addr *tcp, const char *socket,
-                          struct errmsg *em)
+[[nodiscard]] static int open_listeners(struct serve *serve, const struct env_addr *tcp,
+                                        const char *socket, struct errmsg *em)
 {
     int rv = tcp ? env_listen(serve->loop, tcp, serve_accepted, serve, &serve->tcp, em) : 0;
     if (rv) {

@@ -100,12 +100,12 @@ struct serve_host {
 /* Opens the listeners when the node starts, before it can serve anybody. Connections are accepted
  * and wait for serve_open: a replica whose connection is refused would not try again for a minute.
  * `tcp` or `socket` may be NULL, for no such listener. */
-int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socket,
-                 struct serve **serve, struct errmsg *em);
+[[nodiscard]] int serve_listen(struct env *loop, const struct env_addr *tcp, const char *socket,
+                               struct serve **serve, struct errmsg *em);
 /* Starts the workers. *serve comes from serve_listen. After an error it has been freed, and *serve
  * is NULL. */
-int serve_open(const struct serve_host *host, struct store *store, struct view *view,
-               struct serve **serve, struct errmsg *em);
+[[nodiscard]] int serve_open(const struct serve_host *host, struct store *store, struct view *view,
+                             struct serve **serve, struct errmsg *em);
 /* Gives the workers a new view (node/sql/view.h). The caller keeps its own reference. */
 void serve_publish(struct serve *serve, struct view *view);
 /* After serve_hold, new connections from the network wait until serve_admit is called. The local

@@ -158,7 +158,8 @@ static const struct user_account *find_login_account(const struct session *s, co
     return barred ? nullptr : account;
 }
 
-static int lookup_account_secret(void *arg, const char *user, struct account_secret *out)
+[[nodiscard]] static int lookup_account_secret(void *arg, const char *user,
+                                               struct account_secret *out)
 {
     struct session *s = arg;
     const struct user_account *account = find_login_account(s, user);
@@ -468,7 +469,8 @@ static struct server_auth *new_server_auth(struct session *s)
 
 /* ---- commands ---- */
 
-static int run_query_command(struct session *s, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int run_query_command(struct session *s, const struct packet *p,
+                                           struct errmsg *em)
 {
     const char *text;
     size_t n;
@@ -479,7 +481,8 @@ static int run_query_command(struct session *s, const struct packet *p, struct e
     return rv;
 }
 
-static int run_kill_command(struct session *s, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int run_kill_command(struct session *s, const struct packet *p,
+                                          struct errmsg *em)
 {
     uint32_t id;
     char text[32];
@@ -491,7 +494,8 @@ static int run_kill_command(struct session *s, const struct packet *p, struct er
     return rv;
 }
 
-static int run_init_db_command(struct session *s, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int run_init_db_command(struct session *s, const struct packet *p,
+                                             struct errmsg *em)
 {
     char name[sizeof s->sql.db];
     int rv = command_init_db(p, name, sizeof name, em);
@@ -517,7 +521,8 @@ static void put_statistics(struct session *s)
 }
 
 /* Sets whether a command may have several statements. */
-static int take_set_option(struct session *s, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int take_set_option(struct session *s, const struct packet *p,
+                                         struct errmsg *em)
 {
     bool off;
     int rv = command_set_option(p, &off, em);
@@ -560,7 +565,8 @@ uint16_t session_status(const struct session *s)
     return s->status & ~(s->sql.autocommit_off ? STATUS_AUTOCOMMIT : 0);
 }
 
-static int register_replica(struct session *s, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int register_replica(struct session *s, const struct packet *p,
+                                          struct errmsg *em)
 {
     struct register_slave r;
     int rv = command_register_slave(p, &r, em);
@@ -584,7 +590,7 @@ static int register_replica(struct session *s, const struct packet *p, struct er
 }
 
 /* The machine of a replica must not be able to speak for the source's barrier. */
-static int begin_feed(struct session *s, const struct packet *p)
+[[nodiscard]] static int begin_feed(struct session *s, const struct packet *p)
 {
     struct cur c = cur_of(p->data + 1, p->len - 1);
     uint32_t server_id = cur_u32(&c);

@@ -97,8 +97,8 @@ struct session {
 
 /* Takes the socket. NULL: the socket cannot be used, for example because the connection has ended.
  * `greets` is false if session_refuse is called next. */
-struct session *session_new(struct worker *worker, struct env_socket *socket,
-                            uint32_t connection_id, bool greets);
+[[nodiscard]] struct session *session_new(struct worker *worker, struct env_socket *socket,
+                                          uint32_t connection_id, bool greets);
 /* Answers that there are too many connections, and ends the session. */
 void session_refuse(struct session *session);
 /* The answer to the statement that this session waits for. Takes the content of the reply. */
@@ -124,7 +124,7 @@ static inline bool session_is_over(const struct session *session)
 }
 /* Counts the memory that the client makes the session hold, plus `more` bytes that are about to
  * come. False: that is too much for this node. */
-bool session_count_memory(struct session *session, size_t more);
+[[nodiscard]] bool session_count_memory(struct session *session, size_t more);
 /* Like session_count_memory, but ends the session if it would use too much. */
 bool session_may_use(struct session *session, size_t more);
 /* gives the wire's output to the stream; may end the session */
@@ -168,10 +168,12 @@ void session_prepare(struct session *session, const struct packet *packet);
 void session_take_long_data(struct session *session, const struct packet *packet);
 void session_close_statement(struct session *session, const struct packet *packet);
 /* The following return 0 or E_MALFORMED. */
-int session_execute(struct session *session, const struct packet *packet, struct errmsg *em);
-int session_fetch(struct session *session, const struct packet *packet, struct errmsg *em);
-int session_reset_statement(struct session *session, const struct packet *packet,
-                            struct errmsg *em);
+[[nodiscard]] int session_execute(struct session *session, const struct packet *packet,
+                                  struct errmsg *em);
+[[nodiscard]] int session_fetch(struct session *session, const struct packet *packet,
+                                struct errmsg *em);
+[[nodiscard]] int session_reset_statement(struct session *session, const struct packet *packet,
+                                          struct errmsg *em);
 void session_close_statements(struct session *session);
 
 #endif

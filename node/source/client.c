@@ -62,8 +62,9 @@ struct client {
     struct instant heard_at;
 };
 
-static int make_tls(const struct source_settings *set, enum tls_mode mode,
-                    const struct tls_files *files, struct tls_ctx **tls, struct errmsg *em)
+[[nodiscard]] static int make_tls(const struct source_settings *set, enum tls_mode mode,
+                                  const struct tls_files *files, struct tls_ctx **tls,
+                                  struct errmsg *em)
 {
     if (mode == TLS_DISABLED) {
         return 0;
@@ -78,7 +79,8 @@ static int make_tls(const struct source_settings *set, enum tls_mode mode,
 
 /* Prepares the login: the account, TLS with the contents of the PEM files, and the compression that
  * is set. */
-static int prepare_login(struct client *c, const struct tls_files *files, struct errmsg *em)
+[[nodiscard]] static int prepare_login(struct client *c, const struct tls_files *files,
+                                       struct errmsg *em)
 {
     const struct source_settings *settings = &c->settings;
     char password[SOURCE_PASSWORD_SIZE];

@@ -15,8 +15,8 @@ bool login_policy_is_source(const struct state *state, const char *address);
 struct login_cursor {
     size_t source, server; /* begin with 0 */
 };
-bool login_policy_next_address(const struct state *state, struct login_cursor *at,
-                               char address[MEMBER_ADDRESS_SIZE]);
+[[nodiscard]] bool login_policy_next_address(const struct state *state, struct login_cursor *at,
+                                             char address[MEMBER_ADDRESS_SIZE]);
 
 /* If the settings name one of Holdfast's own accounts, puts in the name and the password that the
  * server at this address has. A server without a credential may still have an account of that very

@@ -18,19 +18,20 @@ typedef void pem_done(void *arg, int code, const char *why, const struct tls_fil
 
 /* Reads the files on a new thread. Paths that are "" are left out. done() is called later, on
  * `home`. NULL: no thread can be started. */
-struct pem_request *pem_read(struct env *home, const char *const paths[PEM_FILES], pem_done *done,
-                             void *arg);
+[[nodiscard]] struct pem_request *pem_read(struct env *home, const char *const paths[PEM_FILES],
+                                           pem_done *done, void *arg);
 
 /* Ends a request: done() will not be called. It waits until the files have been read, so call it
  * only at the end of the process. NULL is fine. */
 void pem_end(struct pem_request *request);
 
 /* Reads one file at once; `path` may be "". Free the text with buf_wipe, also after an error. */
-int pem_read_file(struct env *env, const char *path, struct buf *text, struct errmsg *em);
+[[nodiscard]] int pem_read_file(struct env *env, const char *path, struct buf *text,
+                                struct errmsg *em);
 /* Reads the files at once, for callers that may block. An empty file is an error. Call pem_free
  * afterwards, also after an error. */
-int pem_read_now(struct env *env, const char *const paths[PEM_FILES], struct buf texts[PEM_FILES],
-                 struct errmsg *em);
+[[nodiscard]] int pem_read_now(struct env *env, const char *const paths[PEM_FILES],
+                               struct buf texts[PEM_FILES], struct errmsg *em);
 struct tls_files pem_files(struct buf texts[PEM_FILES]); /* valid until pem_free */
 void pem_free(struct buf texts[PEM_FILES]);
 

@@ -127,7 +127,8 @@ void source_set_protected(struct source *source);
 void source_credential_changed(struct source *source);
 /* Reads the i-th address of settings->host ("db1,db2:3307,[::1]:3308"). False if there are no more,
  * or if it is invalid. */
-bool source_candidate(const struct source_settings *settings, size_t i, struct env_addr *addr);
+[[nodiscard]] bool source_candidate(const struct source_settings *settings, size_t i,
+                                    struct env_addr *addr);
 /* Do both settings log in at the same addresses, with the same account, TLS and compression? */
 bool source_same_login(const struct source_settings *a, const struct source_settings *b);
 /* Can this node reach the source? Known on every voter, not only on the leader. */

@@ -266,7 +266,7 @@ void source_send(struct source *s);
 void source_use_candidate(struct source *s, size_t i);
 /* Switches to the next address that is not refused. False: there is none, and the address stays.
  * *full_round: the end of the list was passed, so all addresses have been tried. */
-bool source_next_candidate(struct source *s, bool *full_round);
+[[nodiscard]] bool source_next_candidate(struct source *s, bool *full_round);
 
 /* source.c */
 /* This connection has answered its question: opens the next one at once. */
@@ -294,8 +294,8 @@ void source_forget_peer(struct source *s);
 enum source_short_dump source_short_dump_first(const struct source *s);
 void source_short_dump_packet(struct source *s, const struct packet *p);
 /* Reads the header of an event from the source and checks the event's checksum. */
-int source_check_event(const struct source *s, const uint8_t *event, size_t n,
-                       struct event_header *h, struct errmsg *em);
+[[nodiscard]] int source_check_event(const struct source *s, const uint8_t *event, size_t n,
+                                     struct event_header *h, struct errmsg *em);
 
 /* True for a format description that the source changed because the dump begins in the middle of a
  * file. It is not a part of the file. Normally its log_pos is 0. For positions above 4 GiB we have
@@ -305,7 +305,7 @@ static inline bool source_is_changed_format(const struct source *s, const struct
     return h->type == EVENT_FORMAT_DESCRIPTION && (h->log_pos == 0 || s->position > UINT32_MAX);
 }
 /* Writes the name of the binlog file with the next number. False: `file` has no number. */
-bool source_name_after(const char *file, char next[FILE_NAME_SIZE]);
+[[nodiscard]] bool source_name_after(const char *file, char next[FILE_NAME_SIZE]);
 /* Did the source write this file before its log_bin got another name? See source_stream.c. */
 bool source_has_old_name(const struct source *s, const char *file);
 /* True for an error that does not go away by trying again. */

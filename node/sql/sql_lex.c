@@ -57,7 +57,7 @@ static void lex_put(struct lexer *x, char c)
 
 /* Called at slash-star. Skips a whole comment. Of a version comment, skips only the opening,
  * because its content is part of the statement. */
-static int lex_skip_comment(struct lexer *x)
+[[nodiscard]] static int lex_skip_comment(struct lexer *x)
 {
     size_t from = x->at;
     bool version = !x->in_version &&
@@ -82,7 +82,7 @@ static int lex_skip_comment(struct lexer *x)
     return E_MALFORMED;
 }
 
-static int lex_skip_blanks(struct lexer *x)
+[[nodiscard]] static int lex_skip_blanks(struct lexer *x)
 {
     while (x->at < x->n) {
         char c = lex_peek(x, 0);
@@ -121,7 +121,7 @@ static char unescape(char c)
 
 /* Called at the opening quote. Reads up to the closing quote. Decodes doubled quotes and, in
  * strings, escapes. */
-static int lex_quoted(struct lexer *x)
+[[nodiscard]] static int lex_quoted(struct lexer *x)
 {
     size_t from = x->at;
     char quote = x->p[x->at++];
@@ -159,7 +159,7 @@ static void lex_word(struct lexer *x)
 
 /* Reads the name after @ or @@ or a dot, or a name in backquotes. It may be quoted, and must not be
  * empty. With `dots`, a name without quotes may contain dots, as those of user variables do. */
-static int lex_name(struct lexer *x, bool dots)
+[[nodiscard]] static int lex_name(struct lexer *x, bool dots)
 {
     size_t used = x->used;
     if (lex_peek(x, 0) && strchr("'\"`", lex_peek(x, 0))) {
@@ -176,7 +176,7 @@ static int lex_name(struct lexer *x, bool dots)
     return x->used > used ? 0 : E_MALFORMED;
 }
 
-static int lex_system_variable(struct lexer *x, struct sql_token *token)
+[[nodiscard]] static int lex_system_variable(struct lexer *x, struct sql_token *token)
 {
     static const struct {
         const char *word;
@@ -216,7 +216,7 @@ static void lex_number(struct lexer *x)
     }
 }
 
-static int lex_mark(struct lexer *x)
+[[nodiscard]] static int lex_mark(struct lexer *x)
 {
     static const char *const pairs[] = {"<=", ">=", "<>", "!=", ":=", "||", "&&"};
     for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++) {
@@ -233,7 +233,7 @@ static int lex_mark(struct lexer *x)
     return 0;
 }
 
-static int lex_token(struct lexer *x, struct sql_token *token)
+[[nodiscard]] static int lex_token(struct lexer *x, struct sql_token *token)
 {
     char c = lex_peek(x, 0);
     if (c == '@' && lex_peek(x, 1) == '@') {
@@ -282,7 +282,7 @@ static struct sql_token *lex_add_token(struct lexer *x)
     return token;
 }
 
-static int lex_all(struct lexer *x)
+[[nodiscard]] static int lex_all(struct lexer *x)
 {
     for (;;) {
         int rv = lex_skip_blanks(x);

@@ -46,7 +46,7 @@ struct sql_tokens {
 
 /* Returns 0, E_MALFORMED or E_TOOBIG. After an error, *bad is the offset of the text that could not
  * be read, and there is nothing to free. */
-int sql_lex(const char *text, size_t n, struct sql_tokens *tokens, size_t *bad);
+[[nodiscard]] int sql_lex(const char *text, size_t n, struct sql_tokens *tokens, size_t *bad);
 void sql_tokens_free(struct sql_tokens *tokens);
 
 /* Does the text match the pattern of a LIKE? Ignores case. */

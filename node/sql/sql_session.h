@@ -31,7 +31,7 @@ struct sql_vars *sql_vars_copy(const struct sql_vars *vars);
 void sql_vars_free(struct sql_vars *vars);
 const char *sql_vars_get(const struct sql_vars *vars, const char *name);
 /* A NULL pointer stores the SQL value NULL. Returns 0 or E_TOOBIG. */
-int sql_vars_set(struct sql_vars *vars, const char *name, const char *value);
+[[nodiscard]] int sql_vars_set(struct sql_vars *vars, const char *name, const char *value);
 /* Sets the maximum size of all values together; SQL_TEXT_MAX at first. */
 void sql_vars_allow(struct sql_vars *vars, size_t bytes);
 size_t sql_vars_bytes(const struct sql_vars *vars); /* accepts NULL */

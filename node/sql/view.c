@@ -80,7 +80,7 @@ struct address {
     uint8_t bytes[16];
 };
 
-static bool parse_client_address(const char *text, struct address *a)
+[[nodiscard]] static bool parse_client_address(const char *text, struct address *a)
 {
     static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
     memset(a, 0, sizeof *a);
@@ -104,7 +104,7 @@ bool host_is_numeric(const char *host)
 
 /* Reads ADDRESS/BITS or ADDRESS/MASK. Returns the number of bits that identify the network, or -1
  * if the text is not a network. */
-static int parse_network(const char *host, struct address *base)
+[[nodiscard]] static int parse_network(const char *host, struct address *base)
 {
     const char *slash = strchr(host, '/');
     char text[ADDRESS_TEXT];

@@ -62,7 +62,7 @@ static unsigned long log_lost; /* number of lost lines */
 /* Writes only if that does not block: the program that reads standard error may have stopped, and
  * no commit may wait for it. The descriptor itself stays blocking, because other processes may
  * share it. */
-static bool write_without_blocking(const char *text, size_t n)
+[[nodiscard]] static bool write_without_blocking(const char *text, size_t n)
 {
     struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
     ssize_t rv;

@@ -26,6 +26,7 @@ void env_uv_free(struct env *env);
 void env_uv_set_level(struct env *env, enum env_level level);
 
 /* Calls cb on the loop each time the process gets `signum`, until the env is freed. */
-int env_uv_signal(struct env *env, int signum, void (*cb)(void *arg, int signum), void *arg);
+[[nodiscard]] int env_uv_signal(struct env *env, int signum, void (*cb)(void *arg, int signum),
+                                void *arg);
 
 #endif

@@ -199,7 +199,7 @@ static void try_next_address(struct env_stream *stream)
 
 /* Begins to connect if `host` is an IP address, for which getaddrinfo does not block. Returns false
  * if it is a name. */
-static bool try_numeric_host(struct connecting *c, const char *host)
+[[nodiscard]] static bool try_numeric_host(struct connecting *c, const char *host)
 {
     char port[8];
     snprintf(port, sizeof port, "%u", (unsigned)c->addr.port);

@@ -45,7 +45,7 @@ static int open_flags(int flags)
            ((flags & ENV_EXCL) ? O_EXCL : 0) | ((flags & ENV_TRUNC) ? O_TRUNC : 0);
 }
 
-static int open_retry(const char *path, int oflags)
+[[nodiscard]] static int open_retry(const char *path, int oflags)
 {
     int fd;
     do {
@@ -57,7 +57,7 @@ static int open_retry(const char *path, int oflags)
 /* Opens a second descriptor for direct I/O. (The first open is without it, because a file system
  * without direct I/O may create the file and then refuse.) *fd is -1 if the file system has no
  * direct I/O. Returns 0 or an errno. */
-static int open_direct(struct env *env, const struct env_file *f, int oflags, int *fd)
+[[nodiscard]] static int open_direct(struct env *env, const struct env_file *f, int oflags, int *fd)
 {
     *fd = open_retry(f->path, (oflags & ~(O_CREAT | O_EXCL | O_TRUNC)) | O_DIRECT);
     if (*fd < 0 && errno != EINVAL) {
@@ -69,7 +69,7 @@ static int open_direct(struct env *env, const struct env_file *f, int oflags, in
     return 0;
 }
 
-static int make_durable(struct env *env, struct env_file *f, int oflags)
+[[nodiscard]] static int make_durable(struct env *env, struct env_file *f, int oflags)
 {
     int fd, error = open_direct(env, f, oflags | O_DSYNC, &fd);
     if (fd >= 0) {

@@ -104,17 +104,18 @@ void loop_later_cancel(struct loop *l, struct loop_later *later);
 struct instant loop_step(struct loop *l);
 void loop_stepped(struct loop *l, struct instant began, const char *what, const char *whose);
 struct duration loop_longest_turn(struct env *env);
-bool loop_usage(struct env *env, struct env_usage *usage);
+[[nodiscard]] bool loop_usage(struct env *env, struct env_usage *usage);
 
 /* env_uv_thread.c */
-int loop_spawn(struct env *env, const char *name, struct env **child);
+[[nodiscard]] int loop_spawn(struct env *env, const char *name, struct env **child);
 void loop_join(struct env *child);
 void loop_post(struct env *to, struct env_msg *msg);
 void loop_post_lazily(struct env *to, struct env_msg *msg);
 void loop_background(struct env *child);
 void loop_urgent(struct env *env);
 /* Returns 0 or an errno. */
-int loop_init(struct loop *l, const struct env_ops *ops, const char *name, enum env_level level);
+[[nodiscard]] int loop_init(struct loop *l, const struct env_ops *ops, const char *name,
+                            enum env_level level);
 /* Makes the calling thread the owner of this loop (see loop_check). */
 void loop_bind_thread(struct loop *l);
 /* A socket has woken the loop: threads that post need not wake it any more. */
@@ -131,25 +132,25 @@ void timer_close(struct env_timer *timer);
 /* env_uv_stream.c, env_uv_connect.c */
 void known_host_set(struct env *env, const struct env_addr *name, const char *ip);
 const char *known_host_get(struct env *env, const struct env_addr *name);
-int stream_connect(struct env *env, const struct env_addr *addr,
-                   const struct env_stream_handler *handler, void *owner,
-                   struct env_stream **stream);
-int stream_attach(struct env *env, struct env_socket *socket,
-                  const struct env_stream_handler *handler, void *owner,
-                  struct env_stream **stream);
+[[nodiscard]] int stream_connect(struct env *env, const struct env_addr *addr,
+                                 const struct env_stream_handler *handler, void *owner,
+                                 struct env_stream **stream);
+[[nodiscard]] int stream_attach(struct env *env, struct env_socket *socket,
+                                const struct env_stream_handler *handler, void *owner,
+                                struct env_stream **stream);
 void stream_write(struct env_stream *stream, struct buf *data);
 void stream_gather(struct env_stream *stream, const struct span *spans, size_t count);
 size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
 void stream_reset_at_death(struct env_stream *stream);
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner);
-struct env_socket *stream_detach(struct env_stream *stream);
+[[nodiscard]] struct env_socket *stream_detach(struct env_stream *stream);
 void stream_close(struct env_stream *stream);
 
 /* env_uv_listen.c */
-int listener_open(struct env *env, const struct env_addr *addr,
-                  void (*accepted)(void *owner, struct env_socket *socket), void *owner,
-                  struct env_listener **listener, struct errmsg *em);
+[[nodiscard]] int listener_open(struct env *env, const struct env_addr *addr,
+                                void (*accepted)(void *owner, struct env_socket *socket),
+                                void *owner, struct env_listener **listener, struct errmsg *em);
 void listener_close(struct env_listener *listener);
 void listener_addr(struct env_listener *listener, struct env_addr *addr);
 const struct env_peer *socket_peer(struct env_socket *socket);
@@ -168,25 +169,27 @@ void socket_tune(int fd);
 void socket_close(struct env_socket *socket);
 
 /* env_uv_file.c */
-int file_open(struct env *env, const char *path, int flags, struct env_file **file,
-              struct errmsg *em);
-int file_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t *got,
-               struct errmsg *em);
-int file_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at, struct errmsg *em);
+[[nodiscard]] int file_open(struct env *env, const char *path, int flags, struct env_file **file,
+                            struct errmsg *em);
+[[nodiscard]] int file_pread(struct env_file *file, void *data, size_t n, uint64_t at, size_t *got,
+                             struct errmsg *em);
+[[nodiscard]] int file_pwrite(struct env_file *file, const void *data, size_t n, uint64_t at,
+                              struct errmsg *em);
 void file_hint(struct env_file *file, size_t n, uint64_t at);
 void file_write_behind(struct env_file *file, uint64_t n, uint64_t at);
-int file_sync(struct env_file *file, struct errmsg *em);
-int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em);
+[[nodiscard]] int file_sync(struct env_file *file, struct errmsg *em);
+[[nodiscard]] int file_truncate(struct env_file *file, uint64_t size, struct errmsg *em);
 bool file_is_sole_user(struct env_file *file);
-int file_size(struct env_file *file, uint64_t *size, struct errmsg *em);
-bool file_room(struct env *env, const char *path, uint64_t *left, uint64_t *size);
+[[nodiscard]] int file_size(struct env_file *file, uint64_t *size, struct errmsg *em);
+[[nodiscard]] bool file_room(struct env *env, const char *path, uint64_t *left, uint64_t *size);
 void file_close(struct env_file *file);
-int file_rename(struct env *env, const char *from, const char *to, struct errmsg *em);
-int file_unlink(struct env *env, const char *path, struct errmsg *em);
-int file_mkdir(struct env *env, const char *path, struct errmsg *em);
-int file_sync_dir(struct env *env, const char *path, struct errmsg *em);
-int file_list_dir(struct env *env, const char *path, void (*entry)(void *arg, const char *name),
-                  void *arg, struct errmsg *em);
+[[nodiscard]] int file_rename(struct env *env, const char *from, const char *to, struct errmsg *em);
+[[nodiscard]] int file_unlink(struct env *env, const char *path, struct errmsg *em);
+[[nodiscard]] int file_mkdir(struct env *env, const char *path, struct errmsg *em);
+[[nodiscard]] int file_sync_dir(struct env *env, const char *path, struct errmsg *em);
+[[nodiscard]] int file_list_dir(struct env *env, const char *path,
+                                void (*entry)(void *arg, const char *name), void *arg,
+                                struct errmsg *em);
 
 /* ---- streams: env_uv_stream.c, env_uv_link.c, env_uv_connect.c ---- */
 
@@ -249,13 +252,13 @@ void link_close(struct link *link); /* closes it at once; the stream gets no mor
 void link_linger(struct link *link);
 /* Both functions return 0 or an error code of libuv. Bytes that the kernel does not take at once
  * wait in the link's queue. link_write takes the memory of `data` for that; link_gather copies. */
-int link_write(struct link *link, struct buf *data);
-int link_gather(struct link *link, const struct span *spans, size_t count);
+[[nodiscard]] int link_write(struct link *link, struct buf *data);
+[[nodiscard]] int link_gather(struct link *link, const struct span *spans, size_t count);
 size_t link_pending(const struct link *link);
 int link_fd(const struct link *link);
 /* Makes the kernel reset the connection when the socket is closed, except by link_close. */
 void link_reset_at_close(struct link *link, bool resets);
-int link_read(struct link *link, bool on); /* 0 or a code of libuv */
+[[nodiscard]] int link_read(struct link *link, bool on); /* 0 or a code of libuv */
 
 /* env_uv_stream.c: the link and the connect report these events */
 void stream_readable(struct env_stream *stream, const uint8_t *data, size_t n);
@@ -266,7 +269,7 @@ void stream_failed(struct env_stream *stream, int code, const char *why);
 void stream_fail_later(struct env_stream *stream, int code); /* the reason is in stream->why */
 
 /* env_uv_connect.c */
-int connect_start(struct env_stream *stream, const struct env_addr *addr);
+[[nodiscard]] int connect_start(struct env_stream *stream, const struct env_addr *addr);
 /* ends a connect that is under way, but not the link */
 void connect_end(struct env_stream *stream);
 void connect_done(struct link *link, int status);

@@ -154,7 +154,7 @@ static void all_written(struct link *link);
 static void write_done(uv_write_t *req, int status);
 
 /* Gives the first pieces of the queue to libuv. */
-static int write_next(struct link *link)
+[[nodiscard]] static int write_next(struct link *link)
 {
     uv_buf_t bufs[CHUNKS_AT_ONCE];
     unsigned n = 0;
@@ -202,7 +202,7 @@ static void write_done(uv_write_t *req, int status)
 }
 
 /* Returns how many bytes the kernel takes at once, or an error code of libuv. */
-static int write_now(struct link *link, const struct span *spans, size_t count)
+[[nodiscard]] static int write_now(struct link *link, const struct span *spans, size_t count)
 {
     uv_buf_t bufs[SPANS_MAX];
     CHECK(count <= SPANS_MAX);
@@ -218,7 +218,7 @@ static int write_now(struct link *link, const struct span *spans, size_t count)
 }
 
 /* Takes the content of `data` and queues it, without its first `sent` bytes. */
-static int write_later(struct link *link, struct buf *data, size_t sent)
+[[nodiscard]] static int write_later(struct link *link, struct buf *data, size_t sent)
 {
     struct chunk *c = MEM_NEW(struct chunk, .at = sent);
     buf_move(&c->data, data);

@@ -72,7 +72,7 @@ static bool is_own_child(pid_t pid)
     return pid > 0 && !waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT);
 }
 
-static bool peer_of_path(int fd, struct env_peer *peer)
+[[nodiscard]] static bool peer_of_path(int fd, struct env_peer *peer)
 {
     struct ucred cred;
     socklen_t len = sizeof cred;
@@ -87,7 +87,8 @@ static bool peer_of_path(int fd, struct env_peer *peer)
     return true;
 }
 
-static bool peer_of_tcp(const struct sockaddr_storage *from, socklen_t len, struct env_peer *peer)
+[[nodiscard]] static bool peer_of_tcp(const struct sockaddr_storage *from, socklen_t len,
+                                      struct env_peer *peer)
 {
     struct env_addr addr = {.port = 0};
     char port[8];
@@ -171,7 +172,7 @@ static void point_add(struct env_listener *l, int fd)
 }
 
 /* Removes the file of an old local socket, if nobody listens on it. */
-static int remove_stale_socket(const struct sockaddr_un *un, struct errmsg *em)
+[[nodiscard]] static int remove_stale_socket(const struct sockaddr_un *un, struct errmsg *em)
 {
     struct stat st;
     if (lstat(un->sun_path, &st) != 0) {
@@ -204,7 +205,7 @@ static int remove_stale_socket(const struct sockaddr_un *un, struct errmsg *em)
     return 0;
 }
 
-static int open_path(struct env_listener *l, struct errmsg *em)
+[[nodiscard]] static int open_path(struct env_listener *l, struct errmsg *em)
 {
     struct sockaddr_un un = {.sun_family = AF_UNIX};
     size_t len = strlen(l->addr.host);
@@ -236,7 +237,7 @@ static int open_path(struct env_listener *l, struct errmsg *em)
 }
 
 /* Returns 0 or an errno. */
-static int open_tcp(struct env_listener *l, const struct addrinfo *ai)
+[[nodiscard]] static int open_tcp(struct env_listener *l, const struct addrinfo *ai)
 {
     struct sockaddr_storage ss;
     int on = 1;
@@ -272,7 +273,7 @@ static int open_tcp(struct env_listener *l, const struct addrinfo *ai)
 
 /* Listens on all addresses of the name. Addresses of a family that this machine does not have are
  * skipped, unless there are no others. */
-static int open_host(struct env_listener *l, struct errmsg *em)
+[[nodiscard]] static int open_host(struct env_listener *l, struct errmsg *em)
 {
     char text[300];
     struct addrinfo *list, hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};

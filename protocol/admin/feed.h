@@ -90,6 +90,6 @@ struct feed_message {
 
 int feed_put(struct wire *w, const struct feed_message *m);
 /* Returns false if the packet is too short for its kind, or is an error packet. */
-bool feed_read(const struct packet *p, struct feed_message *m);
+[[nodiscard]] bool feed_read(const struct packet *p, struct feed_message *m);
 
 #endif

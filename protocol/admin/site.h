@@ -9,7 +9,7 @@
 constexpr int SITE_SIZE = 64;
 
 /* Only lower case: "East" and "east" would count as two sites, and one fire would take both. */
-static inline int site_check(const char *site, struct errmsg *em)
+[[nodiscard]] static inline int site_check(const char *site, struct errmsg *em)
 {
     if (site[strspn(site, "abcdefghijklmnopqrstuvwxyz0123456789.-_")] ||
         strlen(site) >= SITE_SIZE) {

@@ -79,8 +79,8 @@ static void token_message_put(struct buf *b, const void *message, const struct f
     buf_bytes(b, body.data, body.len);
 }
 
-static int token_message_get(const struct buf *b, void *message, const struct field *fields,
-                             size_t n)
+[[nodiscard]] static int token_message_get(const struct buf *b, void *message,
+                                           const struct field *fields, size_t n)
 {
     struct cur c = cur_of(b->data, b->len);
     size_t length = cur_u16(&c);

@@ -39,8 +39,9 @@ struct token {
     char member[TOKEN_ADDRESS_SIZE]; /* the text after its @; "": there is none */
 };
 
-bool token_parse(const char *text, struct token *token); /* false: the text is not a token */
-void token_derive_id(struct token *token);               /* from token->key */
+/* false: the text is not a token */
+[[nodiscard]] bool token_parse(const char *text, struct token *token);
+void token_derive_id(struct token *token); /* from token->key */
 
 #define GATE_USER_FORMAT "gate_%" PRIu32 /* with the server_id */
 /* Is this the account of a gate or of a backup host? */
@@ -105,8 +106,8 @@ struct token_answer {
 /* A message is its length in two bytes, and its fields. The get functions return 0, E_AGAIN if
  * bytes are missing, or E_MALFORMED. */
 void token_request_put(struct buf *b, const struct token_request *request);
-int token_request_get(const struct buf *b, struct token_request *request);
+[[nodiscard]] int token_request_get(const struct buf *b, struct token_request *request);
 void token_answer_put(struct buf *b, const struct token_answer *answer);
-int token_answer_get(const struct buf *b, struct token_answer *answer);
+[[nodiscard]] int token_answer_get(const struct buf *b, struct token_answer *answer);
 
 #endif

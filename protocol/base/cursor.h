@@ -142,7 +142,7 @@ void text_copy(char *to, size_t size, const void *text, size_t n, bool ascii);
 /* The value of a hexadecimal digit in upper or lower case; -1 if it is something else. */
 int hex_digit(uint8_t c);
 /* False: the text is not exactly 2 * n hexadecimal digits. */
-bool hex_read(const char *text, uint8_t *bytes, size_t n);
+[[nodiscard]] bool hex_read(const char *text, uint8_t *bytes, size_t n);
 void hex_write(char *text, const uint8_t *bytes, size_t n); /* 2 * n digits and a NUL */
 
 #endif

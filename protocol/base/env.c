@@ -11,7 +11,7 @@
 constexpr int LINE_MAX_BYTES = 2048;
 constexpr int PATH_MAX_BYTES = 4096;
 
-static int parse_port(const char *text, uint16_t *port)
+[[nodiscard]] static int parse_port(const char *text, uint16_t *port)
 {
     char *end;
     unsigned long v = strtoul(text, &end, 10);

@@ -63,8 +63,8 @@ struct env_addr {
 };
 
 /* Parses "host:port", "[v6]:port", "/path", or a host without a port, which gets default_port. */
-int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *addr,
-                   struct errmsg *em);
+[[nodiscard]] int env_addr_parse(const char *text, uint16_t default_port, struct env_addr *addr,
+                                 struct errmsg *em);
 bool env_host_is_loopback(const char *host);
 /* Writes the address as "host:port", "[v6]:port" or "/path". */
 void env_addr_format(const struct env_addr *addr, char *text, size_t size);
@@ -264,7 +264,7 @@ static inline void env_random(struct env *env, void *data, size_t n)
 {
     env->ops->random(env, data, n);
 }
-static inline int env_spawn(struct env *env, const char *name, struct env **child)
+[[nodiscard]] static inline int env_spawn(struct env *env, const char *name, struct env **child)
 {
     return env->ops->spawn(env, name, child);
 }
@@ -290,7 +290,7 @@ static inline struct duration env_longest_turn(struct env *env)
 {
     return env->ops->longest_turn ? env->ops->longest_turn(env) : DURATION_ZERO;
 }
-static inline bool env_usage(struct env *env, struct env_usage *usage)
+[[nodiscard]] static inline bool env_usage(struct env *env, struct env_usage *usage)
 {
     return env->ops->usage && env->ops->usage(env, usage);
 }
@@ -352,21 +352,22 @@ static inline const char *env_find_host(struct env *env, const struct env_addr *
     return env->ops->find_host ? env->ops->find_host(env, name) : nullptr;
 }
 
-static inline int env_connect(struct env *env, const struct env_addr *addr,
-                              const struct env_stream_handler *handler, void *owner,
-                              struct env_stream **stream)
+[[nodiscard]] static inline int env_connect(struct env *env, const struct env_addr *addr,
+                                            const struct env_stream_handler *handler, void *owner,
+                                            struct env_stream **stream)
 {
     return env->ops->connect(env, addr, handler, owner, stream);
 }
-static inline int env_listen(struct env *env, const struct env_addr *addr,
-                             void (*accepted)(void *, struct env_socket *), void *owner,
-                             struct env_listener **listener, struct errmsg *em)
+[[nodiscard]] static inline int env_listen(struct env *env, const struct env_addr *addr,
+                                           void (*accepted)(void *, struct env_socket *),
+                                           void *owner, struct env_listener **listener,
+                                           struct errmsg *em)
 {
     return env->ops->listen(env, addr, accepted, owner, listener, em);
 }
-static inline int env_attach(struct env *env, struct env_socket *socket,
-                             const struct env_stream_handler *handler, void *owner,
-                             struct env_stream **stream)
+[[nodiscard]] static inline int env_attach(struct env *env, struct env_socket *socket,
+                                           const struct env_stream_handler *handler, void *owner,
+                                           struct env_stream **stream)
 {
     return env->ops->attach(env, socket, handler, owner, stream);
 }
@@ -420,7 +421,7 @@ static inline void env_stream_set_owner(struct env_stream *s,
 {
     ENV_OF(s)->ops->stream_hand(s, handler, owner);
 }
-static inline struct env_socket *env_stream_detach(struct env_stream *s)
+[[nodiscard]] static inline struct env_socket *env_stream_detach(struct env_stream *s)
 {
     return ENV_OF(s)->ops->stream_detach ? ENV_OF(s)->ops->stream_detach(s) : nullptr;
 }
@@ -429,23 +430,24 @@ static inline void env_stream_close(struct env_stream *s)
     ENV_OF(s)->ops->stream_close(s);
 }
 
-static inline int env_open(struct env *env, const char *path, int flags, struct env_file **file,
-                           struct errmsg *em)
+[[nodiscard]] static inline int env_open(struct env *env, const char *path, int flags,
+                                         struct env_file **file, struct errmsg *em)
 {
     *file = nullptr; /* so that *file is NULL if opening fails */
     return env->ops->open(env, path, flags, file, em);
 }
-static inline int env_pread(struct env_file *f, void *data, size_t n, uint64_t at, size_t *got,
-                            struct errmsg *em)
+[[nodiscard]] static inline int env_pread(struct env_file *f, void *data, size_t n, uint64_t at,
+                                          size_t *got, struct errmsg *em)
 {
     return ENV_OF(f)->ops->pread(f, data, n, at, got, em);
 }
-static inline int env_pwrite(struct env_file *f, const void *data, size_t n, uint64_t at,
-                             struct errmsg *em)
+[[nodiscard]] static inline int env_pwrite(struct env_file *f, const void *data, size_t n,
+                                           uint64_t at, struct errmsg *em)
 {
     return ENV_OF(f)->ops->pwrite(f, data, n, at, em);
 }
-static inline bool env_room(struct env *env, const char *path, uint64_t *left, uint64_t *size)
+[[nodiscard]] static inline bool env_room(struct env *env, const char *path, uint64_t *left,
+                                          uint64_t *size)
 {
     return env->ops->room && env->ops->room(env, path, left, size);
 }
@@ -465,15 +467,15 @@ static inline bool env_is_sole_user(struct env_file *f)
 {
     return ENV_OF(f)->ops->is_sole_user && ENV_OF(f)->ops->is_sole_user(f);
 }
-static inline int env_sync(struct env_file *f, struct errmsg *em)
+[[nodiscard]] static inline int env_sync(struct env_file *f, struct errmsg *em)
 {
     return ENV_OF(f)->ops->sync(f, em);
 }
-static inline int env_truncate(struct env_file *f, uint64_t size, struct errmsg *em)
+[[nodiscard]] static inline int env_truncate(struct env_file *f, uint64_t size, struct errmsg *em)
 {
     return ENV_OF(f)->ops->truncate(f, size, em);
 }
-static inline int env_size(struct env_file *f, uint64_t *size, struct errmsg *em)
+[[nodiscard]] static inline int env_size(struct env_file *f, uint64_t *size, struct errmsg *em)
 {
     return ENV_OF(f)->ops->size(f, size, em);
 }
@@ -489,24 +491,26 @@ static inline void env_close_local(struct env_file **f)
 {
     env_close(*f);
 }
-static inline int env_rename(struct env *env, const char *from, const char *to, struct errmsg *em)
+[[nodiscard]] static inline int env_rename(struct env *env, const char *from, const char *to,
+                                           struct errmsg *em)
 {
     return env->ops->rename(env, from, to, em);
 }
-static inline int env_unlink(struct env *env, const char *path, struct errmsg *em)
+[[nodiscard]] static inline int env_unlink(struct env *env, const char *path, struct errmsg *em)
 {
     return env->ops->unlink(env, path, em);
 }
-static inline int env_mkdir(struct env *env, const char *path, struct errmsg *em)
+[[nodiscard]] static inline int env_mkdir(struct env *env, const char *path, struct errmsg *em)
 {
     return env->ops->mkdir(env, path, em);
 }
-static inline int env_sync_dir(struct env *env, const char *path, struct errmsg *em)
+[[nodiscard]] static inline int env_sync_dir(struct env *env, const char *path, struct errmsg *em)
 {
     return env->ops->sync_dir(env, path, em);
 }
-static inline int env_list_dir(struct env *env, const char *path,
-                               void (*entry)(void *, const char *), void *arg, struct errmsg *em)
+[[nodiscard]] static inline int env_list_dir(struct env *env, const char *path,
+                                             void (*entry)(void *, const char *), void *arg,
+                                             struct errmsg *em)
 {
     return env->ops->list_dir(env, path, entry, arg, em);
 }
@@ -521,18 +525,20 @@ void env_log(struct env *env, enum env_level level, const char *fmt, ...)
 /* ---- functions for whole files ---- */
 
 /* Appends the whole file to `out`. E_TOOBIG: the file does not fit into `out`. */
-int env_read_file(struct env *env, const char *path, struct buf *out, struct errmsg *em);
+[[nodiscard]] int env_read_file(struct env *env, const char *path, struct buf *out,
+                                struct errmsg *em);
 /* Writes a whole file and syncs it, but not its directory: a new file may be missing after a
  * crash. */
-int env_write_file(struct env *env, const char *path, const void *data, size_t n,
-                   struct errmsg *em);
+[[nodiscard]] int env_write_file(struct env *env, const char *path, const void *data, size_t n,
+                                 struct errmsg *em);
 
 /* Replaces the file dir/name. After a crash it has either the old or the new content, complete.
  * Steps: write dir/name.tmp, sync it, rename it, sync the directory. */
-int env_replace_file(struct env *env, const char *dir, const char *name, const void *data, size_t n,
-                     struct errmsg *em);
+[[nodiscard]] int env_replace_file(struct env *env, const char *dir, const char *name,
+                                   const void *data, size_t n, struct errmsg *em);
 
 /* Creates a directory and syncs its parent. Does nothing if the directory exists. */
-int env_make_dir(struct env *env, const char *parent, const char *name, struct errmsg *em);
+[[nodiscard]] int env_make_dir(struct env *env, const char *parent, const char *name,
+                               struct errmsg *em);
 
 #endif

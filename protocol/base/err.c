@@ -72,7 +72,7 @@ int err_wrap(struct errmsg *em, int code, const char *fmt, ...)
     return code;
 }
 
-static int code_of_errno(int errnum)
+[[nodiscard]] static int code_of_errno(int errnum)
 {
     switch (errnum) {
     case ENOMEM: return E_NOMEM;

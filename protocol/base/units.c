@@ -10,8 +10,8 @@
 constexpr int DIGITS_MAX = 18; /* any such number fits in 63 bits */
 
 /* `factors` has one element for each of the `letters`. */
-static bool units_parse(const char *text, const char *letters, const uint64_t *factors,
-                        uint64_t *result)
+[[nodiscard]] static bool units_parse(const char *text, const char *letters,
+                                      const uint64_t *factors, uint64_t *result)
 {
     size_t digits = strspn(text, "0123456789");
     const char *letter = text[digits] ? strchr(letters, text[digits]) : nullptr;

@@ -5,9 +5,11 @@
 #include <stdint.h>
 
 /* Each returns false if the text has another form, or the result is above INT64_MAX. */
-bool units_parse_number(const char *text, uint64_t *number);    /* only digits */
-bool units_parse_size(const char *text, uint64_t *bytes);       /* 4096, 64K, 500M, 50G, 2T */
-bool units_parse_duration(const char *text, uint64_t *seconds); /* 60, 60s, 5m, 2h, 7d */
+[[nodiscard]] bool units_parse_number(const char *text, uint64_t *number); /* only digits */
+/* 4096, 64K, 500M, 50G, 2T */
+[[nodiscard]] bool units_parse_size(const char *text, uint64_t *bytes);
+/* 60, 60s, 5m, 2h, 7d */
+[[nodiscard]] bool units_parse_duration(const char *text, uint64_t *seconds);
 
 /* A size for a sentence: "157 bytes", "4.6 KiB", "1.5 GiB". */
 struct size_text {

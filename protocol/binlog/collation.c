@@ -81,7 +81,7 @@ static int word_at(const char *list, uint64_t at, const char **word)
     return *list == '-' ? 0 : (int)strcspn(list, " ");
 }
 
-static bool family_name(uint64_t id, char name[COLLATION_NAME_SIZE])
+[[nodiscard]] static bool family_name(uint64_t id, char name[COLLATION_NAME_SIZE])
 {
     const struct family *f = families + sizeof families / sizeof *families;
     const char *word;
@@ -95,7 +95,7 @@ static bool family_name(uint64_t id, char name[COLLATION_NAME_SIZE])
     return true;
 }
 
-static bool uca1400_name(uint64_t bits, char name[COLLATION_NAME_SIZE])
+[[nodiscard]] static bool uca1400_name(uint64_t bits, char name[COLLATION_NAME_SIZE])
 {
     static const char *const charsets[UCA1400_CHARSETS] = {"utf8mb3", "utf8mb4", "ucs2", "utf16",
                                                            "utf32"};

@@ -8,7 +8,8 @@ constexpr int COLLATION_NAME_SIZE = 64; /* bytes, with the NUL */
 
 /* Finds the name of a collation of MySQL or MariaDB by its number, which is what events contain.
  * Returns false if the number is unknown. */
-bool collation_name(enum flavour flavour, uint64_t id, char name[COLLATION_NAME_SIZE]);
+[[nodiscard]] bool collation_name(enum flavour flavour, uint64_t id,
+                                  char name[COLLATION_NAME_SIZE]);
 
 /* The length of the character set's name, with which the name of the collation begins. */
 size_t collation_charset_length(const char *name);

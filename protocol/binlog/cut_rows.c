@@ -46,8 +46,8 @@ static struct cut_table *cut_rows_find_table(struct cut_rows *cut, uint64_t id)
     return nullptr;
 }
 
-static int cut_rows_add_table(struct cut_rows *cut, const struct event_format *f,
-                              const uint8_t *event, size_t n)
+[[nodiscard]] static int cut_rows_add_table(struct cut_rows *cut, const struct event_format *f,
+                                            const uint8_t *event, size_t n)
 {
     struct cur c;
     if (event_body(f, event, n, &c, nullptr) || cut->n_tables == TABLES_MAX ||
@@ -127,8 +127,8 @@ static bool cut_rows_wants(const struct cut_rows *cut, const struct cut_table *t
     return !table->has_row || cut->list.len < CUT_ROWS_BYTES / 2;
 }
 
-static int cut_rows_add_rows(struct cut_rows *cut, const struct event_format *f,
-                             const uint8_t *event, size_t n)
+[[nodiscard]] static int cut_rows_add_rows(struct cut_rows *cut, const struct event_format *f,
+                                           const uint8_t *event, size_t n)
 {
     LOCAL_BUF(unpacked, EVENT_SIZE_MAX);
     struct rows_event rows;

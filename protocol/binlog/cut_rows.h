@@ -33,8 +33,8 @@ void cut_rows_add(struct cut_rows *cut, const struct event_format *f, const uint
 
 /* Reads the next row of a list. *table is the body of its TABLE_MAP event, and must be kept between
  * calls. False: the end, or the cursor is bad. */
-bool cut_rows_next(struct cur *list, struct span *table, struct span *row);
+[[nodiscard]] bool cut_rows_next(struct cur *list, struct span *table, struct span *row);
 /* Reads such a row into map->n cells. */
-bool cut_rows_read(struct span row, const struct table_map *map, struct cell *cells);
+[[nodiscard]] bool cut_rows_read(struct span row, const struct table_map *map, struct cell *cells);
 
 #endif

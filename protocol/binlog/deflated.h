@@ -8,6 +8,6 @@
 #include "protocol/base/err.h"
 
 /* Appends the unpacked bytes. E_TOOBIG: they do not fit in `out`. Otherwise E_MALFORMED. */
-int deflated_unpack(struct cur packed, struct buf *out, struct errmsg *em);
+[[nodiscard]] int deflated_unpack(struct cur packed, struct buf *out, struct errmsg *em);
 
 #endif

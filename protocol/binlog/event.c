@@ -225,8 +225,9 @@ int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t
 }
 
 /* `c` is a cursor over the event's body, or over only the first part of the body. */
-static int read_query_body(const struct event_format *f, const uint8_t *event, size_t n,
-                           struct cur c, struct event_query *q, struct errmsg *em)
+[[nodiscard]] static int read_query_body(const struct event_format *f, const uint8_t *event,
+                                         size_t n, struct cur c, struct event_query *q,
+                                         struct errmsg *em)
 {
     uint8_t type = event[4];
     if (type != EVENT_QUERY && type != EVENT_QUERY_COMPRESSED && type != EVENT_EXECUTE_LOAD_QUERY) {

@@ -117,9 +117,10 @@ static inline uint32_t event_size(const uint8_t *event)
 
 /* Reads the header at p. The event may be incomplete: n must be 19 or more. E_MALFORMED if the
  * header gives a size below 19. */
-int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg *em);
+[[nodiscard]] int event_peek(const uint8_t *p, size_t n, struct event_header *h, struct errmsg *em);
 /* Reads the header of a complete event, whose size must be n. */
-int event_header_read(const uint8_t *event, size_t n, struct event_header *h, struct errmsg *em);
+[[nodiscard]] int event_header_read(const uint8_t *event, size_t n, struct event_header *h,
+                                    struct errmsg *em);
 
 enum event_checksum : uint8_t { CHECKSUM_NONE = 0, CHECKSUM_CRC32 = 1 };
 
@@ -143,25 +144,26 @@ void event_format_init(struct event_format *f, enum flavour flavour, enum event_
 
 /* Reads a format description event (FDE). Does not change *f on error. Does not check the CRC; see
  * event_crc_check. */
-int event_format_read(const uint8_t *event, size_t n, struct event_format *f, struct errmsg *em);
+[[nodiscard]] int event_format_read(const uint8_t *event, size_t n, struct event_format *f,
+                                    struct errmsg *em);
 
 /* Bytes of the checksum at the end of an event of this type: 4 or 0. An FDE always has 4. */
 size_t event_crc_size(const struct event_format *f, uint8_t type);
 
 /* Checks the checksum, if the event has one. E_CORRUPT if it is wrong; the message has both values.
  * The in-use bit of an FDE counts as 0. */
-int event_crc_check(const struct event_format *f, const uint8_t *event, size_t n,
-                    struct errmsg *em);
+[[nodiscard]] int event_crc_check(const struct event_format *f, const uint8_t *event, size_t n,
+                                  struct errmsg *em);
 
 /* Computes the checksum and stores it in the last 4 bytes. n must be 23 or more. */
 void event_crc_set(uint8_t *event, size_t n);
 
 /* Sets the message for an event whose body cannot be read. Returns E_MALFORMED. */
-int event_malformed(const uint8_t *event, size_t n, struct errmsg *em);
+[[nodiscard]] int event_malformed(const uint8_t *event, size_t n, struct errmsg *em);
 
 /* Gives the body without header and checksum. */
-int event_body(const struct event_format *f, const uint8_t *event, size_t n, struct cur *body,
-               struct errmsg *em);
+[[nodiscard]] int event_body(const struct event_format *f, const uint8_t *event, size_t n,
+                             struct cur *body, struct errmsg *em);
 
 /* ---- parsers ---- */
 
@@ -191,27 +193,27 @@ static inline bool event_is_gtid(uint8_t type)
     return type == EVENT_GTID || type == EVENT_ANONYMOUS_GTID || type == EVENT_GTID_TAGGED ||
            type == EVENT_MARIADB_GTID;
 }
-int event_gtid_read(const struct event_format *f, const uint8_t *event, size_t n,
-                    struct event_gtid *g, struct errmsg *em);
+[[nodiscard]] int event_gtid_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                  struct event_gtid *g, struct errmsg *em);
 
 /* flags of a GTID_LIST, in the top four bits of its first field */
 constexpr int GTID_LIST_UNTIL_REACHED = 1;
 constexpr int GTID_LIST_IGN_GTIDS = 2;
 /* Reads PREVIOUS_GTIDS into a MySQL set, or GTID_LIST into a MariaDB state. Replaces the content of
  * `set`. `flags` gets the flags of a GTID_LIST, and may be NULL. */
-int event_gtid_list_read(const struct event_format *f, const uint8_t *event, size_t n,
-                         struct gtid_set *set, uint8_t *flags, struct errmsg *em);
+[[nodiscard]] int event_gtid_list_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                       struct gtid_set *set, uint8_t *flags, struct errmsg *em);
 /* Reads a PREVIOUS_GTIDS or GTID_LIST event into a new set, which the caller frees, also after an
  * error. For an event of another type *set is NULL. The event's header must have been checked. */
-int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t n,
-                     struct gtid_set **set, struct errmsg *em);
+[[nodiscard]] int event_gtid_state(const struct event_format *f, const uint8_t *event, size_t n,
+                                   struct gtid_set **set, struct errmsg *em);
 
 struct event_rotate {
     uint64_t pos;
     char name[EVENT_NAME_SIZE];
 };
-int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t n,
-                      struct event_rotate *r, struct errmsg *em);
+[[nodiscard]] int event_rotate_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                    struct event_rotate *r, struct errmsg *em);
 
 /* The content of QUERY, EXECUTE_LOAD_QUERY and QUERY_COMPRESSED (whose text is compressed). The
  * pointers point into the event. There is no NUL at the end. */
@@ -224,12 +226,12 @@ struct event_query {
     size_t text_len;
     struct span status; /* settings of the session; see event_query_session */
 };
-int event_query_read(const struct event_format *f, const uint8_t *event, size_t n,
-                     struct event_query *q, struct errmsg *em);
+[[nodiscard]] int event_query_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                   struct event_query *q, struct errmsg *em);
 /* Like event_query_read, if only the first `there` bytes of the event are available. They must
  * include all that comes before the text. The text that is returned lacks its end. */
-int event_query_read_head(const struct event_format *f, const uint8_t *event, size_t there,
-                          struct event_query *q, struct errmsg *em);
+[[nodiscard]] int event_query_read_head(const struct event_format *f, const uint8_t *event,
+                                        size_t there, struct event_query *q, struct errmsg *em);
 /* Is the text exactly this word, such as "COMMIT", in upper or lower case? */
 bool event_query_is(const struct event_query *q, const char *word);
 /* Does the text begin with these words, such as "XA START ", in upper or lower case? */
@@ -264,10 +266,11 @@ struct event_payload {
     const uint8_t *data;  /* pointer into the event */
     size_t n;
 };
-int event_payload_read(const struct event_format *f, const uint8_t *event, size_t n,
-                       struct event_payload *payload, struct errmsg *em);
+[[nodiscard]] int event_payload_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                     struct event_payload *payload, struct errmsg *em);
 /* Appends the uncompressed events, which have no checksums. E_TOOBIG: they do not fit in `out`. */
-int event_payload_unpack(const struct event_payload *payload, struct buf *out, struct errmsg *em);
+[[nodiscard]] int event_payload_unpack(const struct event_payload *payload, struct buf *out,
+                                       struct errmsg *em);
 
 /* ---- text ---- */
 
@@ -307,7 +310,7 @@ constexpr int EVENT_FDE_CREATED_0 = 1;
 constexpr int EVENT_FDE_LOG_POS_0 = 2;
 /* Copies a file's FDE for a stream. The copy has the in-use bit cleared, the changes that `how`
  * asks for, and a correct CRC. E_MALFORMED: it is not an FDE. */
-int event_build_format(struct buf *out, const uint8_t *fde, size_t n, unsigned how,
-                       struct errmsg *em);
+[[nodiscard]] int event_build_format(struct buf *out, const uint8_t *fde, size_t n, unsigned how,
+                                     struct errmsg *em);
 
 #endif

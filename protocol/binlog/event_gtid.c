@@ -99,7 +99,7 @@ static void read_tagged_uuid(struct cur *c, uint8_t uuid[16])
 
 /* Returns false for an unknown field. Its length is not in the event, so nothing after it can be
  * read. */
-static bool read_tagged_field(uint64_t field, struct cur *c, struct event_gtid *g)
+[[nodiscard]] static bool read_tagged_field(uint64_t field, struct cur *c, struct event_gtid *g)
 {
     switch (field) {
     case TAGGED_FLAGS: g->flags = (uint8_t)gtid_read_varint(c); return true;

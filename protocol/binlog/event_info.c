@@ -65,7 +65,7 @@ constexpr int DB_NAMES_OVER = 254;
 
 /* Skips one status variable of a QUERY event. Returns false if the variable is unknown: its length
  * is unknown too, so the later ones cannot be found. */
-static bool skip_status(struct cur *c, uint8_t code)
+[[nodiscard]] static bool skip_status(struct cur *c, uint8_t code)
 {
     size_t n;
     if (code >= sizeof status_sizes) {
@@ -148,8 +148,9 @@ uint64_t event_ddl_xid(const struct event_format *f, const uint8_t *event, size_
     return 0;
 }
 
-static int info_put_query(const struct event_format *f, const uint8_t *event, size_t n,
-                          uint16_t flags, struct buf *out, struct errmsg *em)
+[[nodiscard]] static int info_put_query(const struct event_format *f, const uint8_t *event,
+                                        size_t n, uint16_t flags, struct buf *out,
+                                        struct errmsg *em)
 {
     struct event_query q;
     int rv = event_query_read(f, event, n, &q, em);
@@ -173,8 +174,8 @@ static int info_put_query(const struct event_format *f, const uint8_t *event, si
     return 0;
 }
 
-static int put_gtid(const struct event_format *f, const uint8_t *event, size_t n, struct buf *out,
-                    struct errmsg *em)
+[[nodiscard]] static int put_gtid(const struct event_format *f, const uint8_t *event, size_t n,
+                                  struct buf *out, struct errmsg *em)
 {
     struct event_gtid g;
     char text[GTID_TEXT_SIZE];
@@ -196,8 +197,8 @@ static int put_gtid(const struct event_format *f, const uint8_t *event, size_t n
 
 /* Prints a GTID list as the servers do: MySQL with a line for each UUID, MariaDB in brackets ([] if
  * empty). */
-static int info_put_gtid_list(const struct event_format *f, const uint8_t *event, size_t n,
-                              struct buf *out, struct errmsg *em)
+[[nodiscard]] static int info_put_gtid_list(const struct event_format *f, const uint8_t *event,
+                                            size_t n, struct buf *out, struct errmsg *em)
 {
     bool mariadb = event[4] == EVENT_GTID_LIST;
     LOCAL_GTIDS(set) = gtid_set_new(mariadb ? FLAVOUR_MARIADB : FLAVOUR_MYSQL);
@@ -215,8 +216,8 @@ static int info_put_gtid_list(const struct event_format *f, const uint8_t *event
     return rv;
 }
 
-static int info_put_rotate(const struct event_format *f, const uint8_t *event, size_t n,
-                           struct buf *out, struct errmsg *em)
+[[nodiscard]] static int info_put_rotate(const struct event_format *f, const uint8_t *event,
+                                         size_t n, struct buf *out, struct errmsg *em)
 {
     struct event_rotate r;
     int rv = event_rotate_read(f, event, n, &r, em);
@@ -260,8 +261,8 @@ static void put_incident(struct cur *body, struct buf *out)
     info_put_text(out, text);
 }
 
-static int put_payload(const struct event_format *f, const uint8_t *event, size_t n,
-                       struct buf *out, struct errmsg *em)
+[[nodiscard]] static int put_payload(const struct event_format *f, const uint8_t *event, size_t n,
+                                     struct buf *out, struct errmsg *em)
 {
     struct event_payload p;
     int rv = event_payload_read(f, event, n, &p, em);

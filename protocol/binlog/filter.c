@@ -171,8 +171,8 @@ static void release_held(struct filter *f)
 }
 
 /* Queues and holds an event in the place of `e`: the bytes of `head`, and then those of `tail`. */
-static int hold_event(struct filter *f, const struct fed_event *e, struct span head,
-                      struct span tail, bool is_hidden, struct errmsg *em)
+[[nodiscard]] static int hold_event(struct filter *f, const struct fed_event *e, struct span head,
+                                    struct span tail, bool is_hidden, struct errmsg *em)
 {
     struct queued_event queued = {.n = head.len + tail.len,
                                   .size = f->options.keeps_sizes && !e->is_inner ? e->size : 0,
@@ -192,25 +192,25 @@ static int hold_event(struct filter *f, const struct fed_event *e, struct span h
     return FILTER_TAKEN;
 }
 
-static int hold_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int hold_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     return hold_event(f, e, (struct span){e->bytes, e->n}, (struct span){}, false, em);
 }
 
-static int put_event(struct filter *f, const struct fed_event *e, struct span head,
-                     struct span tail, struct errmsg *em)
+[[nodiscard]] static int put_event(struct filter *f, const struct fed_event *e, struct span head,
+                                   struct span tail, struct errmsg *em)
 {
     int rv = hold_event(f, e, head, tail, false, em);
     release_held(f);
     return rv;
 }
 
-static int put_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int put_copy(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     return put_event(f, e, (struct span){e->bytes, e->n}, (struct span){}, em);
 }
 
-static int show_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int show_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     /* The queue of a mixed statement may have large events, which the caller cannot send at once.
      */
@@ -221,7 +221,7 @@ static int show_event(struct filter *f, const struct fed_event *e, struct errmsg
     return e->end <= f->skip_to ? FILTER_TAKEN : FILTER_AS_IT_IS;
 }
 
-static int hide_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int hide_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     f->is_changed = true;
     if (!f->options.keeps_sizes || e->is_inner) {
@@ -240,8 +240,8 @@ constexpr int FLAG_SUPPRESS_USE = 0x08;
 
 /* Queues an event that the filter makes itself, with the time and the server_id of `e`. Its body is
  * zeros up to the offset `text_at`. */
-static int put_made_event(struct filter *f, const struct fed_event *e, uint8_t type, size_t text_at,
-                          const char *text, struct errmsg *em)
+[[nodiscard]] static int put_made_event(struct filter *f, const struct fed_event *e, uint8_t type,
+                                        size_t text_at, const char *text, struct errmsg *em)
 {
     uint8_t head[BARE_QUERY_SIZE] = {};
     memcpy(head, e->bytes, EVENT_HEADER_SIZE);
@@ -306,7 +306,7 @@ static bool is_shown_table(struct filter *f, uint64_t id, struct span names)
     return last->is_shown;
 }
 
-static int take_map(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_map(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     struct cur c = cur_of(e->bytes, e->n);
     if (!e->is_whole) {
@@ -345,7 +345,8 @@ static bool is_compressed_rows(uint8_t type)
     return type >= EVENT_WRITE_ROWS_COMPRESSED && type <= EVENT_DELETE_ROWS_COMPRESSED;
 }
 
-static int hold_unpacked_rows(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int hold_unpacked_rows(struct filter *f, const struct fed_event *e,
+                                            struct errmsg *em)
 {
     struct rows_event rows;
     int rv = rows_event_read(e->format, e->bytes, e->size, &f->unpacked, &rows, em);
@@ -361,7 +362,8 @@ static int hold_unpacked_rows(struct filter *f, const struct fed_event *e, struc
     return rv;
 }
 
-static int take_shown_rows(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_shown_rows(struct filter *f, const struct fed_event *e,
+                                         struct errmsg *em)
 {
     bool unpacks = f->options.unpacks_events && is_compressed_rows(e->bytes[TYPE_AT]);
     if (!f->is_mixed && !unpacks) {
@@ -376,7 +378,7 @@ static int take_shown_rows(struct filter *f, const struct fed_event *e, struct e
     return rv;
 }
 
-static int take_rows(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_rows(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     struct cur c = cur_of(e->bytes, e->n);
     cur_skip(&c, EVENT_HEADER_SIZE);
@@ -396,7 +398,8 @@ static int take_rows(struct filter *f, const struct fed_event *e, struct errmsg 
 }
 
 /* Fragments are too large to be held, so they cannot be made the end of their statement. */
-static int take_fragment(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_fragment(struct filter *f, const struct fed_event *e,
+                                       struct errmsg *em)
 {
     struct cur body = cur_of(e->bytes, e->n);
     struct fragment fragment;
@@ -443,7 +446,8 @@ static struct fed_event place_of_begin(const struct filter *f, const struct fed_
 
 /* MySQL counts a GTID as applied only after DDL or a commit. MariaDB's GTID event has said that a
  * single statement follows; readers know this text, because MariaDB sends it too. */
-static int put_empty_transaction(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int put_empty_transaction(struct filter *f, const struct fed_event *e,
+                                               struct errmsg *em)
 {
     if (f->format->flavour == FLAVOUR_MARIADB) {
         return put_made_event(f, e, EVENT_QUERY, BARE_QUERY_SIZE, "# Dummy event", em);
@@ -476,7 +480,8 @@ static struct span query_after_thread(const struct fed_event *e)
                : (struct span){e->bytes, 0};
 }
 
-static int take_same_begin(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_same_begin(struct filter *f, const struct fed_event *e,
+                                         struct errmsg *em)
 {
     f->in_group = true;
     f->is_changed = f->is_changed || !f->begin.is_shown;
@@ -485,7 +490,7 @@ static int take_same_begin(struct filter *f, const struct fed_event *e, struct e
                                          (struct span){f->masked_begin, f->begin.n}, em);
 }
 
-static int take_query(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_query(struct filter *f, const struct fed_event *e, struct errmsg *em)
 {
     struct event_query q;
     bool is_compressed = e->bytes[TYPE_AT] == EVENT_QUERY_COMPRESSED;
@@ -533,7 +538,8 @@ static int take_query(struct filter *f, const struct fed_event *e, struct errmsg
 
 /* ---- compressed transactions ---- */
 
-static int take_payload(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_payload(struct filter *f, const struct fed_event *e,
+                                      struct errmsg *em)
 {
     struct event_payload payload;
     if (e->is_inner) {
@@ -577,9 +583,9 @@ static void place_inner_event(struct filter *f, struct fed_event *e)
     e->log_pos = f->options.keeps_sizes ? 0 : !f->inner_left || e->end < end ? e->end : end - 1;
 }
 
-static int take_event(struct filter *f, const struct fed_event *e, struct errmsg *em);
+[[nodiscard]] static int take_event(struct filter *f, const struct fed_event *e, struct errmsg *em);
 
-static int unpack_next_event(struct filter *f, size_t *work, struct errmsg *em)
+[[nodiscard]] static int unpack_next_event(struct filter *f, size_t *work, struct errmsg *em)
 {
     struct span inner;
     int rv = payload_stream_next(f->stream, &inner, em);
@@ -607,7 +613,8 @@ static int unpack_next_event(struct filter *f, size_t *work, struct errmsg *em)
 
 /* ---- all events ---- */
 
-static int take_other_event(struct filter *f, const struct fed_event *e, struct errmsg *em)
+[[nodiscard]] static int take_other_event(struct filter *f, const struct fed_event *e,
+                                          struct errmsg *em)
 {
     uint8_t type = e->bytes[TYPE_AT];
     struct event_gtid g;

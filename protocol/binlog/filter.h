@@ -48,8 +48,9 @@ enum {
 
 /* `start`: where the event begins in its file. Unless `is_whole`, only its first TXN_HEAD bytes are
  * there. The format and a compressed transaction must stay valid while filter_is_busy. */
-int filter_feed(struct filter *f, const struct event_format *format, const uint8_t *event,
-                bool is_whole, uint64_t start, struct errmsg *em);
+[[nodiscard]] int filter_feed(struct filter *f, const struct event_format *format,
+                              const uint8_t *event, bool is_whole, uint64_t start,
+                              struct errmsg *em);
 
 struct filter_output {
     /* Valid until the next call. Empty: the filter has done some work, and there is no event
@@ -60,7 +61,7 @@ struct filter_output {
 };
 
 /* Returns 1 and the next event, 0 if the filter needs to be fed, or an error. */
-int filter_next(struct filter *f, struct filter_output *out, struct errmsg *em);
+[[nodiscard]] int filter_next(struct filter *f, struct filter_output *out, struct errmsg *em);
 /* `max` must be 4 or more. Only events above FILTER_WHOLE_MAX bytes come in pieces. */
 struct span filter_next_piece(struct filter *f, size_t max);
 constexpr int FILTER_WHOLE_MAX = 256 << 10;

@@ -32,7 +32,7 @@ void filter_queue_init(struct filter_queue *q);
 void filter_queue_free(struct filter_queue *q);
 
 /* Adds an event, and holds it. Returns the place for its bytes; NULL: it is too large. */
-uint8_t *filter_queue_add(struct filter_queue *q, const struct queued_event *event);
+[[nodiscard]] uint8_t *filter_queue_add(struct filter_queue *q, const struct queued_event *event);
 /* Returns the bytes of the oldest event that is held; NULL: there is none. */
 uint8_t *filter_queue_first_held(struct filter_queue *q);
 void filter_queue_hide_held(struct filter_queue *q);

@@ -12,7 +12,8 @@ struct fragment {
 
 /* Reads the body of an EVENT_ROWS_FRAGMENT. `previous` is the number of the fragment before it, or
  * 0 if a new row event has to begin. */
-int fragment_read(struct cur body, uint32_t previous, struct fragment *fragment, struct errmsg *em);
+[[nodiscard]] int fragment_read(struct cur body, uint32_t previous, struct fragment *fragment,
+                                struct errmsg *em);
 
 /* The caller initializes and frees the buffer. */
 struct fragment_joiner {
@@ -21,6 +22,6 @@ struct fragment_joiner {
 };
 
 /* Returns 1 if `joiner->event` is complete, 0 if more fragments follow, or an error. */
-int fragment_join(struct fragment_joiner *joiner, struct cur body, struct errmsg *em);
+[[nodiscard]] int fragment_join(struct fragment_joiner *joiner, struct cur body, struct errmsg *em);
 
 #endif

@@ -410,7 +410,8 @@ int gtid_set_union(struct gtid_set *to, const struct gtid_set *other)
     return to == other || !other->total ? 0 : ops_of(to)->unite(to, other);
 }
 
-static int set_keep(struct gtid_set *to, const struct gtid_set *other, enum gtid_keep what)
+[[nodiscard]] static int set_keep(struct gtid_set *to, const struct gtid_set *other,
+                                  enum gtid_keep what)
 {
     if (to->flavour != other->flavour) {
         return E_INVALID;

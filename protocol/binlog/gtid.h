@@ -56,13 +56,14 @@ bool gtid_is_valid(const struct gtid *gtid);
 void gtid_text(const struct gtid *gtid, char *text, size_t size);
 
 /* Reads exactly one GTID of that flavour. E_INVALID with a message if the text is anything else. */
-int gtid_parse(struct gtid *gtid, enum flavour flavour, const char *text, struct errmsg *em);
+[[nodiscard]] int gtid_parse(struct gtid *gtid, enum flavour flavour, const char *text,
+                             struct errmsg *em);
 
 void uuid_text(const uint8_t uuid[16], char text[UUID_TEXT_SIZE]);
 /* Makes a UUID (version 4) of random bytes, and writes it as text. */
 void uuid_make(uint8_t random[16], char text[UUID_TEXT_SIZE]);
 /* Reads a UUID with or without dashes. E_INVALID if the text is anything else. */
-int uuid_parse(uint8_t uuid[16], const char *text);
+[[nodiscard]] int uuid_parse(uint8_t uuid[16], const char *text);
 
 /* ---- sets ---- */
 
@@ -99,10 +100,10 @@ size_t gtid_set_intervals(const struct gtid_set *set);
  * even if it is lower than before, and becomes the newest of its domain. A server's binlog state
  * changes in the same way. E_INVALID: other flavour, anonymous, or invalid number. E_TOOBIG: the
  * set already has GTID_SET_MAX intervals. */
-int gtid_set_add(struct gtid_set *set, const struct gtid *gtid);
+[[nodiscard]] int gtid_set_add(struct gtid_set *set, const struct gtid *gtid);
 
 /* Adds n consecutive GTIDs, beginning with this one. For MariaDB, n must be 1. */
-int gtid_set_add_range(struct gtid_set *set, const struct gtid *gtid, uint64_t n);
+[[nodiscard]] int gtid_set_add_range(struct gtid_set *set, const struct gtid *gtid, uint64_t n);
 /* MySQL only: the number of consecutive GTIDs, beginning with this one, that are not in the set. 0:
  * this one is in the set. UINT64_MAX: neither this one nor any later one is. */
 uint64_t gtid_set_gap(const struct gtid_set *set, const struct gtid *gtid);
@@ -126,14 +127,14 @@ bool gtid_set_contains(const struct gtid_set *set, const struct gtid *gtid);
  *
  * If subtract or intersect removes the newest pair of a domain, the pair with the highest number
  * becomes the newest. */
-int gtid_set_union(struct gtid_set *to, const struct gtid_set *other);
-int gtid_set_subtract(struct gtid_set *to, const struct gtid_set *other);
-int gtid_set_intersect(struct gtid_set *to, const struct gtid_set *other);
+[[nodiscard]] int gtid_set_union(struct gtid_set *to, const struct gtid_set *other);
+[[nodiscard]] int gtid_set_subtract(struct gtid_set *to, const struct gtid_set *other);
+[[nodiscard]] int gtid_set_intersect(struct gtid_set *to, const struct gtid_set *other);
 bool gtid_set_subset(const struct gtid_set *a, const struct gtid_set *b);
 
 /* Keeps only the GTIDs of `set` whose uuid (MariaDB: domain) occurs in `other` too. Tags are
  * ignored. E_INVALID: the flavours differ. */
-int gtid_set_keep_related(struct gtid_set *set, const struct gtid_set *other);
+[[nodiscard]] int gtid_set_keep_related(struct gtid_set *set, const struct gtid_set *other);
 
 /* MariaDB only. May a replica start at a place in a binlog without missing anything? `state` is the
  * state of the binlog at that place (a file's GTID_LIST), and `position` is the replica's position.
@@ -143,12 +144,13 @@ bool gtid_set_within_position(const struct gtid_set *state, const struct gtid_se
 
 /* MariaDB only: the newest GTID of a domain, and the last one of a (domain, server) pair. False if
  * there is none. */
-bool gtid_set_newest(const struct gtid_set *set, uint32_t domain, struct gtid *gtid);
-bool gtid_set_last(const struct gtid_set *set, uint32_t domain, uint32_t server, struct gtid *gtid);
+[[nodiscard]] bool gtid_set_newest(const struct gtid_set *set, uint32_t domain, struct gtid *gtid);
+[[nodiscard]] bool gtid_set_last(const struct gtid_set *set, uint32_t domain, uint32_t server,
+                                 struct gtid *gtid);
 
 /* Gives some member of the set; for MySQL, one at the end of an interval. False if the set is
  * empty. */
-bool gtid_set_pick(const struct gtid_set *set, struct gtid *gtid);
+[[nodiscard]] bool gtid_set_pick(const struct gtid_set *set, struct gtid *gtid);
 
 /* Keeps only the first `max` intervals (MariaDB: pairs). */
 void gtid_set_cut(struct gtid_set *set, size_t max);
@@ -156,7 +158,8 @@ void gtid_set_cut(struct gtid_set *set, size_t max);
 /* MariaDB only: gives one GTID for each (domain, server) of the set, in the order of
  * gtid_set_print. Start with *at = 0. *newest: it is the newest one of its domain; `newest` may be
  * NULL. Returns false at the end. */
-bool gtid_set_next(const struct gtid_set *set, size_t *at, struct gtid *gtid, bool *newest);
+[[nodiscard]] bool gtid_set_next(const struct gtid_set *set, size_t *at, struct gtid *gtid,
+                                 bool *newest);
 
 /* ---- text ---- */
 
@@ -164,11 +167,12 @@ bool gtid_set_next(const struct gtid_set *set, size_t *at, struct gtid *gtid, bo
  * the set is empty. Blanks and line ends are allowed around every part (MariaDB: every GTID); "" is
  * the empty set. MySQL: `uuid:1-3:5:tag:1,uuid...` in any order; overlapping intervals are joined.
  * MariaDB: `0-1-5,0-2-7,...`; the last pair of a domain is its newest. E_INVALID, E_TOOBIG. */
-int gtid_set_parse(struct gtid_set *set, const char *text, size_t n, struct errmsg *em);
+[[nodiscard]] int gtid_set_parse(struct gtid_set *set, const char *text, size_t n,
+                                 struct errmsg *em);
 
 /* Reads MySQL's gtid_owned, such as "uuid:7#11:8#12", without the threads that own the GTIDs. The
  * caller frees the set. NULL: the text is invalid. */
-struct gtid_set *gtid_set_of_owned(const char *text);
+[[nodiscard]] struct gtid_set *gtid_set_of_owned(const char *text);
 
 /* Appends the standard text. MySQL: sorted by uuid, then by tag, without blanks. MariaDB: as in
  * gtid_binlog_state, sorted by domain, then by server, but with the newest pair of a domain
@@ -189,7 +193,7 @@ void gtid_set_encode(const struct gtid_set *set, struct buf *out);
  * rejects what MySQL rejects: unsorted, overlapping or empty intervals, and a count that does not
  * fit the bytes. Bytes after the set are left in the cursor; the caller checks with cur_done.
  * E_MALFORMED, E_TOOBIG. */
-int gtid_set_decode(struct gtid_set *set, struct cur *c, struct errmsg *em);
+[[nodiscard]] int gtid_set_decode(struct gtid_set *set, struct cur *c, struct errmsg *em);
 
 /* ---- transactions that a MariaDB server never logged ---- */
 
@@ -274,6 +278,6 @@ void gtid_lacking_print(const struct gtid_set *lacking, const struct gtid_set *h
  * "0-1-91..94,0-2-7..7". */
 struct gtid_set *gtid_find_cut(const char *cuts, const struct gtid_set *has);
 /* Reads the next MariaDB range, such as "0-1-91..94", and moves *text past it. False at the end. */
-bool gtid_next_cut(const char **text, struct gtid *first, uint64_t *last);
+[[nodiscard]] bool gtid_next_cut(const char **text, struct gtid *first, uint64_t *last);
 
 #endif

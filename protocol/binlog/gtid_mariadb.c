@@ -124,7 +124,7 @@ static void domain_set_newest(struct gtid_set *set, uint32_t domain, uint32_t se
     set->domain_count++;
 }
 
-static int mariadb_add(struct gtid_set *set, const struct gtid *gtid)
+[[nodiscard]] static int mariadb_add(struct gtid_set *set, const struct gtid *gtid)
 {
     struct gtid_pair *known = pair_find(set, gtid->domain, gtid->server);
     if (known) {
@@ -245,7 +245,7 @@ static void merge_pairs(struct gtid_set *to, const struct gtid_set *other)
     to->total = n;
 }
 
-static int mariadb_unite(struct gtid_set *to, const struct gtid_set *other)
+[[nodiscard]] static int mariadb_unite(struct gtid_set *to, const struct gtid_set *other)
 {
     if (other->total > GTID_SET_MAX - to->total) {
         return E_TOOBIG;
@@ -361,7 +361,7 @@ static void state_from_list(struct gtid_set *set, struct listed_pair *list, size
     }
 }
 
-static int mariadb_parse(struct gtid_set *set, struct cur *c, struct errmsg *em)
+[[nodiscard]] static int mariadb_parse(struct gtid_set *set, struct cur *c, struct errmsg *em)
 {
     struct listed_pair *list = nullptr;
     size_t count = 0, cap = 0;
@@ -419,7 +419,7 @@ static void mariadb_encode(const struct gtid_set *set, struct buf *out)
     }
 }
 
-static int mariadb_decode(struct gtid_set *set, struct cur *c, struct errmsg *em)
+[[nodiscard]] static int mariadb_decode(struct gtid_set *set, struct cur *c, struct errmsg *em)
 {
     uint32_t count = cur_u32(c) & ((UINT32_C(1) << LIST_COUNT_BITS) - 1);
     if (!cur_ok(c) || count > cur_left(c) / LIST_ENTRY_SIZE) {

@@ -211,7 +211,7 @@ bool gtid_is_valid(const struct gtid *gtid)
             (!gtid->tag[0] || gtid_tag_ok(gtid->tag)));
 }
 
-static int mysql_add(struct gtid_set *set, const struct gtid *gtid)
+[[nodiscard]] static int mysql_add(struct gtid_set *set, const struct gtid *gtid)
 {
     if (!gtid_is_valid(gtid)) {
         return E_INVALID;
@@ -296,7 +296,8 @@ static void sid_combine(struct gtid_sid *sid, const struct gtid_sid *other,
 
 /* Adds an interval after the last one, which is the usual case when a log is read. Returns false,
  * and adds nothing, if the interval begins before the end of the last one. */
-static bool sid_append(struct gtid_set *set, struct gtid_sid *sid, const struct gtid_interval *more)
+[[nodiscard]] static bool sid_append(struct gtid_set *set, struct gtid_sid *sid,
+                                     const struct gtid_interval *more)
 {
     struct gtid_interval *last = &sid->at[sid->count - 1];
     if (more->start < last->end) {
@@ -311,7 +312,7 @@ static bool sid_append(struct gtid_set *set, struct gtid_sid *sid, const struct 
     return true;
 }
 
-static int mysql_unite(struct gtid_set *to, const struct gtid_set *other)
+[[nodiscard]] static int mysql_unite(struct gtid_set *to, const struct gtid_set *other)
 {
     if (other->total > GTID_SET_MAX - to->total) {
         return E_TOOBIG; /* a cautious check: an interval that is in both sets counts twice */
@@ -454,8 +455,8 @@ int gtid_set_add_range(struct gtid_set *set, const struct gtid *gtid, uint64_t n
 /* ---- text ---- */
 
 /* Reads what follows the uuid, such as ":1-3 : tag : 5", up to a comma or the end. */
-static int parse_intervals(struct gtid_set *set, struct cur *c, const uint8_t uuid[16],
-                           struct errmsg *em)
+[[nodiscard]] static int parse_intervals(struct gtid_set *set, struct cur *c,
+                                         const uint8_t uuid[16], struct errmsg *em)
 {
     char tag[GTID_TAG_MAX + 1] = "";
     struct gtid_sid key, *sid = nullptr;
@@ -502,7 +503,7 @@ static int parse_intervals(struct gtid_set *set, struct cur *c, const uint8_t uu
     return 0;
 }
 
-static int mysql_parse(struct gtid_set *set, struct cur *c, struct errmsg *em)
+[[nodiscard]] static int mysql_parse(struct gtid_set *set, struct cur *c, struct errmsg *em)
 {
     gtid_skip_blanks(c);
     while (cur_left(c)) {
@@ -609,7 +610,7 @@ static void mysql_encode(const struct gtid_set *set, struct buf *out)
 }
 
 /* Reads one (uuid, tag) with its intervals. Appends it to `set` unless it has no intervals. */
-static int decode_sid(struct gtid_set *set, struct cur *c, bool tagged)
+[[nodiscard]] static int decode_sid(struct gtid_set *set, struct cur *c, bool tagged)
 {
     struct gtid_sid key = {.at = nullptr};
     cur_copy(c, key.uuid, sizeof key.uuid);
@@ -645,7 +646,7 @@ static int decode_sid(struct gtid_set *set, struct cur *c, bool tagged)
     return 0;
 }
 
-static int mysql_decode(struct gtid_set *set, struct cur *c, struct errmsg *em)
+[[nodiscard]] static int mysql_decode(struct gtid_set *set, struct cur *c, struct errmsg *em)
 {
     uint64_t head = cur_u64(c);
     bool tagged = head >> 56 == TAGGED_FORMAT;

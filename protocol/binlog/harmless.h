@@ -8,8 +8,9 @@
 constexpr int HARMLESS_UNPACKED_MAX = 1 << 20; /* bytes; anything larger counts as a change */
 
 /* Reads the statement of a query event. A compressed one is unpacked into `text`. */
-bool harmless_read_statement(const struct event_format *f, const uint8_t *event, size_t n,
-                             uint8_t type, struct buf *text, struct event_query *q);
+[[nodiscard]] bool harmless_read_statement(const struct event_format *f, const uint8_t *event,
+                                           size_t n, uint8_t type, struct buf *text,
+                                           struct event_query *q);
 /* Is this statement maintenance rather than a data change? Examples: FLUSH, ANALYZE TABLE. */
 bool harmless_statement(const struct event_query *q);
 /* Appends the first word of a statement. The rest may contain a password. */

@@ -18,7 +18,8 @@ struct pattern_part {
 };
 
 /* Takes the next pattern from a list, and splits it at its dot. False: the list has ended. */
-bool pattern_next(const char **patterns, struct pattern_part *db, struct pattern_part *table);
+[[nodiscard]] bool pattern_next(const char **patterns, struct pattern_part *db,
+                                struct pattern_part *table);
 
 bool pattern_has_wildcard(struct pattern_part part);
 
@@ -36,6 +37,6 @@ bool pattern_may_match_in(const char *patterns, const char *db);
 
 /* E_INVALID unless each pattern names both a database and a table. A list that grants access must
  * do so: somebody who writes "shop" means that database, and not a table of every database. */
-int pattern_check_qualified(const char *patterns, struct errmsg *em);
+[[nodiscard]] int pattern_check_qualified(const char *patterns, struct errmsg *em);
 
 #endif

@@ -59,7 +59,7 @@ int payload_stream_begin(struct payload_stream *s, const struct event_payload *p
 }
 
 /* Returns 1 if `plain` has got more bytes, 0 at the end, or an error. */
-static int unpack_piece(struct payload_stream *s, struct errmsg *em)
+[[nodiscard]] static int unpack_piece(struct payload_stream *s, struct errmsg *em)
 {
     buf_consume(&s->plain, s->taken);
     s->taken = 0;

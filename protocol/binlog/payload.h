@@ -15,11 +15,12 @@ void payload_stream_free(struct payload_stream *s);           /* NULL is allowed
 size_t payload_stream_memory(const struct payload_stream *s); /* bytes; NULL is allowed */
 
 /* The bytes of the payload must stay valid until its last event was taken. */
-int payload_stream_begin(struct payload_stream *s, const struct event_payload *payload,
-                         struct errmsg *em);
+[[nodiscard]] int payload_stream_begin(struct payload_stream *s,
+                                       const struct event_payload *payload, struct errmsg *em);
 /* Returns 1 and the next event, 0 at the end, or an error. The event has no checksum, and is valid
  * until the next call. */
-int payload_stream_next(struct payload_stream *s, struct span *event, struct errmsg *em);
+[[nodiscard]] int payload_stream_next(struct payload_stream *s, struct span *event,
+                                      struct errmsg *em);
 
 struct payload_packer;
 

@@ -33,8 +33,8 @@ bool probe_is_row(struct cur rows)
 }
 
 /* False: the event is not a compressed transaction, or is too large for a probe. */
-static bool probe_unpack(const struct event_format *f, const uint8_t *event, size_t n,
-                         struct buf *events)
+[[nodiscard]] static bool probe_unpack(const struct event_format *f, const uint8_t *event, size_t n,
+                                       struct buf *events)
 {
     struct event_payload payload;
     return event[4] == EVENT_TRANSACTION_PAYLOAD &&

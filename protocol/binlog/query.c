@@ -70,7 +70,7 @@ static void report_target(struct statement *s, struct target *target)
     }
 }
 
-static bool read_name(struct statement *s, char name[NAME_SIZE])
+[[nodiscard]] static bool read_name(struct statement *s, char name[NAME_SIZE])
 {
     s->name_end = s->lex.rest.p;
     bool ok = query_lex_take_name(&s->lex, name, NAME_SIZE);
@@ -434,7 +434,8 @@ struct name_visitor {
 };
 
 /* False: the name is copied as it is, because it has a character that cannot be converted here. */
-static bool name_to_utf8(enum query_charset charset, const char *name, char out[2 * NAME_SIZE])
+[[nodiscard]] static bool name_to_utf8(enum query_charset charset, const char *name,
+                                       char out[2 * NAME_SIZE])
 {
     bool ok = true;
     for (const uint8_t *c = (const uint8_t *)name; *c; c++) {

@@ -52,6 +52,6 @@ bool query_lex_find(struct query_lex *l, const char *words);
 /* Moves past MariaDB's prefix SET STATEMENT ... FOR. */
 void query_lex_skip_settings(struct query_lex *l);
 /* Takes a name. False: the current token is none, or it does not fit. */
-bool query_lex_take_name(struct query_lex *l, char *name, size_t size);
+[[nodiscard]] bool query_lex_take_name(struct query_lex *l, char *name, size_t size);
 
 #endif

@@ -182,7 +182,7 @@ void rows_put_image(struct buf *out, const struct cell *cells, size_t n)
 
 /* ---- rows ---- */
 
-static int rows_do_not_fit(struct errmsg *em)
+[[nodiscard]] static int rows_do_not_fit(struct errmsg *em)
 {
     return err_set(em, E_MALFORMED, "a row event does not fit the columns of its table");
 }

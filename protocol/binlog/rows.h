@@ -47,16 +47,16 @@ bool event_is_rows(uint8_t type);
 
 /* Reads the head of a row event. The rows of MariaDB's compressed events are unpacked into
  * `unpacked`, whose old content is lost. */
-int rows_event_read(const struct event_format *f, const uint8_t *event, size_t n,
-                    struct buf *unpacked, struct rows_event *rows, struct errmsg *em);
+[[nodiscard]] int rows_event_read(const struct event_format *f, const uint8_t *event, size_t n,
+                                  struct buf *unpacked, struct rows_event *rows, struct errmsg *em);
 
 /* Returns 1 and the next row, 0 at the end, or an error. `before` and `after` have room for map->n
  * cells. All cells of an image that the event does not have are CELL_ABSENT. */
-int rows_next(struct rows_event *rows, const struct table_map *map, struct cell *before,
-              struct cell *after, struct errmsg *em);
+[[nodiscard]] int rows_next(struct rows_event *rows, const struct table_map *map,
+                            struct cell *before, struct cell *after, struct errmsg *em);
 /* Counts the rows that are left, by their lengths alone. */
-int rows_count(const struct rows_event *rows, const struct table_map *map, uint64_t *count,
-               struct errmsg *em);
+[[nodiscard]] int rows_count(const struct rows_event *rows, const struct table_map *map,
+                             uint64_t *count, struct errmsg *em);
 
 /* ---- single images, without JSON diffs ---- */
 

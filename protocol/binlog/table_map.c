@@ -174,7 +174,7 @@ void table_map_set_old_digits(struct table_map_column *column, unsigned digits)
 }
 
 /* Sets length_size or fixed_size. False: no column of this type has such a size. */
-static bool measure_values(struct table_map_column *column)
+[[nodiscard]] static bool measure_values(struct table_map_column *column)
 {
     uint32_t size = column->size;
     column->fixed_size = types[column->type].bytes;
@@ -202,7 +202,7 @@ static bool measure_values(struct table_map_column *column)
     }
 }
 
-static int read_types(struct table_map *map, struct cur *body, struct errmsg *em)
+[[nodiscard]] static int read_types(struct table_map *map, struct cur *body, struct errmsg *em)
 {
     const uint8_t *numbers = cur_bytes(body, map->n);
     struct cur meta = cur_sub(body, cur_lenenc(body));
@@ -365,7 +365,8 @@ static unsigned field_fact(uint8_t field)
     }
 }
 
-static int read_optional_fields(struct table_map *map, struct cur *body, struct errmsg *em)
+[[nodiscard]] static int read_optional_fields(struct table_map *map, struct cur *body,
+                                              struct errmsg *em)
 {
     while (cur_left(body) > 0) {
         uint8_t field = cur_u8(body);
@@ -381,8 +382,8 @@ static int read_optional_fields(struct table_map *map, struct cur *body, struct 
 }
 
 /* `body` is at the name of the database. */
-static int read_table(enum flavour flavour, struct cur body, struct table_map *map,
-                      struct errmsg *em)
+[[nodiscard]] static int read_table(enum flavour flavour, struct cur body, struct table_map *map,
+                                    struct errmsg *em)
 {
     struct cur db = read_short_name(&body), table = read_short_name(&body);
     uint64_t count = cur_lenenc(&body);

@@ -58,8 +58,9 @@ struct table_map {
 
 /* Reads the names of database and table in a TABLE_MAP event. Afterwards the cursor `body` is at
  * the number of columns; check the cursor with cur_ok. */
-int table_map_read_head(const struct event_format *f, const uint8_t *event, size_t n,
-                        struct cur *body, struct cur *db, struct cur *table, struct errmsg *em);
+[[nodiscard]] int table_map_read_head(const struct event_format *f, const uint8_t *event, size_t n,
+                                      struct cur *body, struct cur *db, struct cur *table,
+                                      struct errmsg *em);
 
 /* Is this a TABLE_MAP event of that table? */
 bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t n, const char *db,
@@ -67,8 +68,8 @@ bool table_map_is_of(const struct event_format *f, const uint8_t *event, size_t 
 
 /* Reads the body of such an event, without header and checksum. E_UNSUPPORTED: a type is unknown.
  * If the function returns 0, the caller must free the map. */
-int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
-                        struct errmsg *em);
+[[nodiscard]] int table_map_read_body(enum flavour flavour, struct span body, struct table_map *map,
+                                      struct errmsg *em);
 void table_map_free(struct table_map *map);
 
 /* Is it a TIME, DATETIME or TIMESTAMP in the format from before MySQL 5.6? In MariaDB such a column

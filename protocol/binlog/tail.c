@@ -68,8 +68,9 @@ uint32_t tail_checksum(const uint8_t *file, size_t n)
     return crc32c_of(crc, file + TAIL_FLAGS_OFFSET + 1, n - TAIL_FLAGS_OFFSET - 1);
 }
 
-static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct event_header *h,
-                          uint64_t offset, struct errmsg *em)
+[[nodiscard]] static int tail_take_gtid(struct tail *t, const uint8_t *event,
+                                        const struct event_header *h, uint64_t offset,
+                                        struct errmsg *em)
 {
     struct event_gtid g;
     struct gtid known;
@@ -117,7 +118,7 @@ static int tail_take_gtid(struct tail *t, const uint8_t *event, const struct eve
 /* Notes the session of a transaction, and fails if that session has an earlier transaction in the
  * tail. A client begins its second transaction only after its first commit has returned, so the
  * server has committed without an ACK. Only MySQL writes the session into each transaction. */
-static int tail_take_session(struct tail *t, uint32_t session, struct errmsg *em)
+[[nodiscard]] static int tail_take_session(struct tail *t, uint32_t session, struct errmsg *em)
 {
     if (t->session_known || t->format.flavour != FLAVOUR_MYSQL) {
         return 0;
@@ -143,8 +144,8 @@ static bool tail_rolls_back_xa(const struct event_format *f)
     return dialect_parse(f->flavour, f->version).recovers_xa_from_binlog;
 }
 
-static int tail_take_query(struct tail *t, const struct event_format *f, const uint8_t *event,
-                           size_t n, struct errmsg *em)
+[[nodiscard]] static int tail_take_query(struct tail *t, const struct event_format *f,
+                                         const uint8_t *event, size_t n, struct errmsg *em)
 {
     struct event_query q;
     int rv = event_query_read(f, event, n, &q, em);
@@ -169,8 +170,8 @@ static int tail_take_query(struct tail *t, const struct event_format *f, const u
                    (int)shown, q.text);
 }
 
-static int tail_take_table(struct tail *t, const struct event_format *f, const uint8_t *event,
-                           size_t n, struct errmsg *em)
+[[nodiscard]] static int tail_take_table(struct tail *t, const struct event_format *f,
+                                         const uint8_t *event, size_t n, struct errmsg *em)
 {
     struct cur body, db, table;
     LOCAL_BUF(line, LIST_MAX);
@@ -189,8 +190,9 @@ static int tail_take_table(struct tail *t, const struct event_format *f, const u
     return 0;
 }
 
-static int tail_take_content(struct tail *t, const struct event_format *f, const uint8_t *event,
-                             const struct event_header *h, struct errmsg *em)
+[[nodiscard]] static int tail_take_content(struct tail *t, const struct event_format *f,
+                                           const uint8_t *event, const struct event_header *h,
+                                           struct errmsg *em)
 {
     if (h->type == EVENT_QUERY) {
         return tail_take_query(t, f, event, h->size, em);
@@ -217,7 +219,8 @@ static const uint8_t *tail_next_event(struct cur *c, struct event_header *h)
                : cur_bytes(c, h->size);
 }
 
-static int tail_take_payload(struct tail *t, const uint8_t *event, size_t n, struct errmsg *em)
+[[nodiscard]] static int tail_take_payload(struct tail *t, const uint8_t *event, size_t n,
+                                           struct errmsg *em)
 {
     struct event_payload payload;
     struct event_format inner = t->format;
@@ -233,7 +236,8 @@ static int tail_take_payload(struct tail *t, const uint8_t *event, size_t n, str
     return rv;
 }
 
-static int tail_begin_file(struct tail *t, const uint8_t *file, size_t n, struct errmsg *em)
+[[nodiscard]] static int tail_begin_file(struct tail *t, const uint8_t *file, size_t n,
+                                         struct errmsg *em)
 {
     struct event_header h = {};
     int rv = tail_read_head(file, n, &h, em);

@@ -59,16 +59,17 @@ void tail_free(struct tail *t);
 
 /* Reads the events of a binlog file from offset `from` on; `file` has all n bytes of the file. Call
  * this for each file in order, and then tail_end. An error says why the tail must not be cut. */
-int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from, struct errmsg *em);
-int tail_end(struct tail *t, struct errmsg *em);
+[[nodiscard]] int tail_read_file(struct tail *t, const uint8_t *file, size_t n, uint64_t from,
+                                 struct errmsg *em);
+[[nodiscard]] int tail_end(struct tail *t, struct errmsg *em);
 /* Appends the GTIDs to cut off as text, in the format that gtid_find_cut reads. */
 void tail_print_gtids(const struct tail *t, struct buf *out);
 
 /* For a crashed server that remains the source: sets *end to the last transaction boundary before
  * the first incomplete or damaged event, or to n if the file is intact. The cluster holds the file
  * up to `held`, and *end is never less than that. After an error the file must not be truncated. */
-int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t *end,
-                         struct errmsg *em);
+[[nodiscard]] int tail_find_intact_end(const uint8_t *file, size_t n, uint64_t held, uint64_t *end,
+                                       struct errmsg *em);
 
 /* May the file have a statement that begins with `words`, at `from` or later? Text in a row does
  * not count, except where damage makes it impossible to tell events apart. */
@@ -79,6 +80,7 @@ bool tail_may_have_statement(const uint8_t *file, size_t n, uint64_t from, const
 uint32_t tail_checksum(const uint8_t *file, size_t n);
 
 /* Reads the header of a file's first event, which is its format description. */
-int tail_read_head(const uint8_t *file, size_t n, struct event_header *h, struct errmsg *em);
+[[nodiscard]] int tail_read_head(const uint8_t *file, size_t n, struct event_header *h,
+                                 struct errmsg *em);
 
 #endif

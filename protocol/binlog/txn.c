@@ -93,15 +93,16 @@ static const char *state_text(enum txn_state state)
     return texts[state];
 }
 
-static int misplaced(const struct txn *t, uint8_t type, struct errmsg *em)
+[[nodiscard]] static int misplaced(const struct txn *t, uint8_t type, struct errmsg *em)
 {
     return err_set(em, E_MALFORMED, "%s event %s", event_type_name(type), state_text(t->state));
 }
 
 /* Finds the kind of a QUERY by its text. The texts that matter, such as BEGIN, are short. So the
  * beginning of a long text is enough to see that it is another one. */
-static int read_query_kind(const struct event_format *f, const struct partial_event *fed,
-                           enum kind *kind, struct errmsg *em)
+[[nodiscard]] static int read_query_kind(const struct event_format *f,
+                                         const struct partial_event *fed, enum kind *kind,
+                                         struct errmsg *em)
 {
     struct event_query q;
     const uint8_t *event = fed->event;
@@ -124,8 +125,8 @@ static int read_query_kind(const struct event_format *f, const struct partial_ev
 
 /* ---- opening, ending ---- */
 
-static int open_with_gtid(struct txn *t, const struct event_format *f, const uint8_t *event,
-                          size_t n, struct errmsg *em)
+[[nodiscard]] static int open_with_gtid(struct txn *t, const struct event_format *f,
+                                        const uint8_t *event, size_t n, struct errmsg *em)
 {
     struct event_gtid g;
     if (txn_is_open(t)) {
@@ -155,7 +156,7 @@ static bool may_open(const struct event_format *f, enum kind kind)
 
 /* Adds the event's size, compares it with the length in the GTID event, and closes the transaction
  * at its end. */
-static int count_event(struct txn *t, int result, size_t n, struct errmsg *em)
+[[nodiscard]] static int count_event(struct txn *t, int result, size_t n, struct errmsg *em)
 {
     t->size += n;
     if (t->length && (result == TXN_END ? t->size != t->length : t->size >= t->length)) {
@@ -169,8 +170,9 @@ static int count_event(struct txn *t, int result, size_t n, struct errmsg *em)
     return result;
 }
 
-static int feed_content(struct txn *t, const struct event_format *f,
-                        const struct partial_event *fed, enum kind kind, struct errmsg *em)
+[[nodiscard]] static int feed_content(struct txn *t, const struct event_format *f,
+                                      const struct partial_event *fed, enum kind kind,
+                                      struct errmsg *em)
 {
     uint8_t type = fed->event[4];
     if (!txn_is_open(t)) {
@@ -199,8 +201,8 @@ static int feed_content(struct txn *t, const struct event_format *f,
     return result;
 }
 
-static int feed_event(struct txn *t, const struct event_format *f, const struct partial_event *fed,
-                      struct errmsg *em)
+[[nodiscard]] static int feed_event(struct txn *t, const struct event_format *f,
+                                    const struct partial_event *fed, struct errmsg *em)
 {
     struct event_header h;
     const uint8_t *event = fed->event;

@@ -54,8 +54,8 @@ void txn_init(struct txn *t);
 
 /* Takes the next event. Returns TXN_BETWEEN, TXN_INSIDE, TXN_END or an error (E_MALFORMED,
  * E_UNSUPPORTED). */
-int txn_feed(struct txn *t, const struct event_format *f, const uint8_t *event, size_t n,
-             struct errmsg *em);
+[[nodiscard]] int txn_feed(struct txn *t, const struct event_format *f, const uint8_t *event,
+                           size_t n, struct errmsg *em);
 
 /* How many bytes of an event of n bytes the tracker needs. For events with statements, rows or
  * data, that is at most TXN_HEAD; otherwise all. */
@@ -63,8 +63,8 @@ constexpr int TXN_HEAD = 128 << 10;
 size_t txn_head(uint8_t type, size_t n);
 /* The same as txn_feed if only the first `there` bytes are available: at least as many as txn_head
  * says. */
-int txn_feed_head(struct txn *t, const struct event_format *f, const uint8_t *event, size_t there,
-                  size_t n, struct errmsg *em);
+[[nodiscard]] int txn_feed_head(struct txn *t, const struct event_format *f, const uint8_t *event,
+                                size_t there, size_t n, struct errmsg *em);
 
 bool txn_is_open(const struct txn *t);
 /* Does each transaction in files of this format begin with a GTID event? (An INCIDENT may still

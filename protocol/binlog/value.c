@@ -175,7 +175,8 @@ struct moment {
     uint64_t year, month, day, hour, minute, second, microseconds;
 };
 
-static bool put_moment(struct buf *out, uint8_t type, struct moment m, unsigned digits)
+[[nodiscard]] static bool put_moment(struct buf *out, uint8_t type, struct moment m,
+                                     unsigned digits)
 {
     if (type != TYPE_TIME) {
         put_digits(out, 0, m.year, 4);
@@ -224,7 +225,8 @@ static bool is_leap_year(uint64_t year)
     return year % 4 == 0 && year != 2100; /* a TIMESTAMP ends in 2106 */
 }
 
-static bool put_timestamp(struct buf *out, uint64_t time, uint64_t microseconds, unsigned digits)
+[[nodiscard]] static bool put_timestamp(struct buf *out, uint64_t time, uint64_t microseconds,
+                                        unsigned digits)
 {
     static const uint8_t month_days[] = {0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
     struct moment m = {.microseconds = microseconds};
@@ -254,7 +256,7 @@ static uint64_t put_time_sign(struct buf *out, uint64_t stored, uint64_t zero)
 }
 
 /* The formats since MySQL 5.6. The fraction has one byte for every two digits. */
-static bool put_time(struct buf *out, struct cur *c, uint8_t type, unsigned digits)
+[[nodiscard]] static bool put_time(struct buf *out, struct cur *c, uint8_t type, unsigned digits)
 {
     unsigned size = (digits + 1) / 2, unit = powers_of_ten[6 - 2 * size];
     if (type == TYPE_TIME2) {
@@ -271,7 +273,7 @@ static bool put_time(struct buf *out, struct cur *c, uint8_t type, unsigned digi
 }
 
 /* The formats before MySQL 5.6: seconds since 1970, or the decimal number YYYYMMDDhhmmss. */
-static bool put_old_time(struct buf *out, struct cur *c, uint8_t type)
+[[nodiscard]] static bool put_old_time(struct buf *out, struct cur *c, uint8_t type)
 {
     struct moment m = {.microseconds = 0};
     if (type == TYPE_TIMESTAMP) {
@@ -289,7 +291,8 @@ static bool put_old_time(struct buf *out, struct cur *c, uint8_t type)
 }
 
 /* The formats of MariaDB 5.3 with a fraction. They count in units of the last digit. */
-static bool put_old_fraction_time(struct buf *out, struct cur *c, uint8_t type, unsigned digits)
+[[nodiscard]] static bool put_old_fraction_time(struct buf *out, struct cur *c, uint8_t type,
+                                                unsigned digits)
 {
     const uint64_t seconds_in_839_hours = 839 * 3600, unit = powers_of_ten[6 - digits];
     struct moment m;
@@ -312,7 +315,8 @@ static bool put_old_fraction_time(struct buf *out, struct cur *c, uint8_t type, 
 
 /* ---- all types ---- */
 
-static bool put_string(struct buf *out, struct cur *c, const struct table_map_column *column)
+[[nodiscard]] static bool put_string(struct buf *out, struct cur *c,
+                                     const struct table_map_column *column)
 {
     size_t n;
     /* The first byte of a COMPRESSED value is 0 if the rest was not worth compressing. */
@@ -328,7 +332,8 @@ static bool put_string(struct buf *out, struct cur *c, const struct table_map_co
     return true;
 }
 
-static bool put_value(struct buf *out, struct cur *c, const struct table_map_column *column)
+[[nodiscard]] static bool put_value(struct buf *out, struct cur *c,
+                                    const struct table_map_column *column)
 {
     size_t size = column->fixed_size;
     switch (column->type) {
@@ -373,8 +378,8 @@ static bool put_value(struct buf *out, struct cur *c, const struct table_map_col
     }
 }
 
-static int judge_value(bool is_valid, const struct table_map_column *column, const struct buf *out,
-                       struct errmsg *em)
+[[nodiscard]] static int judge_value(bool is_valid, const struct table_map_column *column,
+                                     const struct buf *out, struct errmsg *em)
 {
     return out->err   ? err_set(em, E_TOOBIG, "the value is too large")
            : is_valid ? 0

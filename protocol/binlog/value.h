@@ -21,8 +21,8 @@
  *
  * Where the map lacks a fact (table_map.h), an integer counts as signed, and a BINARY as a CHAR.
  * E_MALFORMED: the bytes are not a value of that type. E_TOOBIG: `out` is full. */
-int value_exact(const struct table_map_column *column, const struct cell *cell, struct buf *out,
-                struct errmsg *em);
+[[nodiscard]] int value_exact(const struct table_map_column *column, const struct cell *cell,
+                              struct buf *out, struct errmsg *em);
 
 /* Would the server make the same document of the text of this JSON value? Not if the document has
  * a double, a DECIMAL, a date or a binary string. */
@@ -30,8 +30,8 @@ bool value_json_survives_text(const struct cell *cell);
 
 /* Appends the shortest text that reads back as exactly this FLOAT or DOUBLE, in the style of the
  * servers: 0.1, 16777216, 1e15. E_MALFORMED: it is not a finite number. */
-int value_shortest(const struct table_map_column *column, const struct cell *cell, struct buf *out,
-                   struct errmsg *em);
+[[nodiscard]] int value_shortest(const struct table_map_column *column, const struct cell *cell,
+                                 struct buf *out, struct errmsg *em);
 
 enum json_operation : uint8_t { JSON_DIFF_REPLACE, JSON_DIFF_INSERT, JSON_DIFF_REMOVE };
 

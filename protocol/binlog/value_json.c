@@ -43,7 +43,7 @@ struct document {
     bool has_sql_types; /* or a double */
 };
 
-static bool use_bytes(struct document *d, uint64_t n)
+[[nodiscard]] static bool use_bytes(struct document *d, uint64_t n)
 {
     if (n > d->unused) {
         return false;
@@ -64,7 +64,7 @@ static struct cur read_counted(struct cur *c)
     return cur_sub(c, byte & 0x80 ? UINT64_MAX : n);
 }
 
-static bool put_quoted(struct document *d, struct cur text)
+[[nodiscard]] static bool put_quoted(struct document *d, struct cur text)
 {
     static const char special[] = "\"\\\b\f\n\r\t", letters[] = "\"\\bfnrt";
     size_t n, plain = 0;
@@ -87,7 +87,7 @@ static bool put_quoted(struct document *d, struct cur text)
     return true;
 }
 
-static bool put_double(const struct document *d, struct cur *c)
+[[nodiscard]] static bool put_double(const struct document *d, struct cur *c)
 {
     struct buf *out = d->out;
     size_t at = out->len;
@@ -99,7 +99,7 @@ static bool put_double(const struct document *d, struct cur *c)
     return is_valid;
 }
 
-static bool put_json_time(struct buf *out, uint8_t type, struct cur *c)
+[[nodiscard]] static bool put_json_time(struct buf *out, uint8_t type, struct cur *c)
 {
     uint64_t time = cur_u64(c);
     bool is_negative = time >> 63;
@@ -123,7 +123,7 @@ static void put_base64(const struct document *d, uint8_t type, struct cur *c)
     buf_u8(out, '"');
 }
 
-static bool put_opaque(struct document *d, struct cur *c)
+[[nodiscard]] static bool put_opaque(struct document *d, struct cur *c)
 {
     uint8_t type = cur_u8(c);
     struct cur value = read_counted(c);
@@ -141,7 +141,7 @@ static bool put_opaque(struct document *d, struct cur *c)
     return is_valid && cur_done(&value);
 }
 
-static bool put_json_value(struct document *d, uint8_t type, struct cur c);
+[[nodiscard]] static bool put_json_value(struct document *d, uint8_t type, struct cur c);
 
 static struct cur at_offset(struct cur container, uint64_t offset)
 {
@@ -149,7 +149,7 @@ static struct cur at_offset(struct cur container, uint64_t offset)
     return container;
 }
 
-static bool put_container(struct document *d, uint8_t type, struct cur c)
+[[nodiscard]] static bool put_container(struct document *d, uint8_t type, struct cur c)
 {
     bool is_object = type == JSON_SMALL_OBJECT || type == JSON_LARGE_OBJECT;
     size_t width = type == JSON_LARGE_OBJECT || type == JSON_LARGE_ARRAY ? 4 : 2;
@@ -208,7 +208,7 @@ static bool put_json_value(struct document *d, uint8_t type, struct cur c)
     }
 }
 
-static bool put_document(struct document *d, struct cur *c)
+[[nodiscard]] static bool put_document(struct document *d, struct cur *c)
 {
     d->unused = cur_left(c);
     if (!d->unused) { /* a column that is NOT NULL, and was given no value */

@@ -14,7 +14,7 @@ bool grants_allow(const struct result *grants, const char *privilege, const char
 bool grants_withhold(const struct result *grants, const char *privilege, const char *prefix);
 /* Finds a privilege that allows more than reading, locking and replicating, or that is unknown, and
  * writes its name. False: there is none. Roles that are not active do not count. */
-bool grants_find_writing(const struct result *grants, char *name, size_t size);
+[[nodiscard]] bool grants_find_writing(const struct result *grants, char *name, size_t size);
 /* Does the host of an account admit every address, as % and 0.0.0.0/0 do? */
 bool grants_host_is_anywhere(const char *host);
 

@@ -51,7 +51,7 @@ bool check_is_for_semi_sync(enum check_id id);
 
 /* Adds the checks of a comma-separated list, or of "none". Returns E_INVALID if a name is unknown
  * or cannot be waived in the policy's mode; the other names are still added. */
-int policy_waive(struct policy *policy, const char *names, struct errmsg *em);
+[[nodiscard]] int policy_waive(struct policy *policy, const char *names, struct errmsg *em);
 void policy_put_waivers(const struct policy *policy, struct buf *names);
 
 /* The effect that a failure of this check has in this cluster. */

@@ -108,6 +108,7 @@ static inline bool server_must_end(enum server_state state)
 }
 /* Returns false, and changes nothing, if the event is not legal. `change` is the number of the
  * source change for ON_SWITCHOVER and ON_FAILOVER. */
-bool server_transition(struct server_status *status, enum server_event event, uint64_t change);
+[[nodiscard]] bool server_transition(struct server_status *status, enum server_event event,
+                                     uint64_t change);
 
 #endif

@@ -105,7 +105,7 @@ void setting_checks_keep(struct setting_checks *c, const struct setting_checks *
 bool check_is_missing(const struct check_result *result, unsigned dangers);
 size_t setting_checks_count(const struct setting_checks *c, enum check_grade state);
 /* The source's semi-sync timeout. False: it is unknown. */
-bool setting_checks_timeout(const struct setting_checks *c, uint64_t *seconds);
+[[nodiscard]] bool setting_checks_timeout(const struct setting_checks *c, uint64_t *seconds);
 /* The lifetime of a password in days, from the text of SHOW CREATE USER. 0: it never expires. */
 unsigned long setting_checks_password_days(const char *create_user, unsigned long by_default);
 

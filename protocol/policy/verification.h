@@ -82,7 +82,7 @@ extern const struct field verification_fields[VERIFICATION_FIELDS];
 /* The form in which nodes and commands exchange the record. It never blames a server. False: the
  * text is invalid. */
 void verification_put_hex(const struct verification *v, struct buf *out);
-bool verification_read_hex(const char *text, struct verification *v);
+[[nodiscard]] bool verification_read_hex(const char *text, struct verification *v);
 
 enum server_match verification_match(const struct verification *v);
 /* Does the server differ at most by such things as an account that only it has? */

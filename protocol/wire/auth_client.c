@@ -114,8 +114,8 @@ static void set_server_version(struct client_auth *a, const char *text, size_t n
     text_copy(r->version, sizeof(r->version), text, n, true);
 }
 
-static int read_greeting(struct client_auth *a, const struct packet *p, uint32_t *caps,
-                         struct errmsg *em)
+[[nodiscard]] static int read_greeting(struct client_auth *a, const struct packet *p,
+                                       uint32_t *caps, struct errmsg *em)
 {
     struct cur c = cur_of(p->data, p->len);
     uint8_t protocol = cur_u8(&c);
@@ -173,7 +173,7 @@ static void put_response_head(const struct client_auth *a, struct buf *b)
     buf_zero(b, 23);
 }
 
-static int client_start_tls(struct client_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int client_start_tls(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     put_response_head(a, wire_begin(w));
     int rc = wire_end(w);
@@ -188,7 +188,7 @@ static int client_start_tls(struct client_auth *a, struct wire *w, struct errmsg
     return wire_start_tls(w, tls, em);
 }
 
-static int put_response(struct client_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int put_response(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     uint8_t answer[SHA2_SIZE];
     size_t n = scramble(a, answer);
@@ -215,8 +215,8 @@ static int put_response(struct client_auth *a, struct wire *w, struct errmsg *em
     return rc ? err_set(em, rc, "%s", err_text(rc)) : CLIENT_AUTH_MORE;
 }
 
-static int on_greeting(struct client_auth *a, struct wire *w, const struct packet *p,
-                       struct errmsg *em)
+[[nodiscard]] static int on_greeting(struct client_auth *a, struct wire *w, const struct packet *p,
+                                     struct errmsg *em)
 {
     uint32_t offered = 0;
     int rc = read_greeting(a, p, &offered, em);
@@ -254,14 +254,15 @@ static int on_greeting(struct client_auth *a, struct wire *w, const struct packe
 
 /* ---- the dialogue of the plugins ---- */
 
-static int put_plugin_data(struct wire *w, const void *data, size_t n, struct errmsg *em)
+[[nodiscard]] static int put_plugin_data(struct wire *w, const void *data, size_t n,
+                                         struct errmsg *em)
 {
     int rc = wire_put(w, data, n);
     return rc ? err_set(em, rc, "%s", err_text(rc)) : CLIENT_AUTH_MORE;
 }
 
 /* Every way of revealing the password passes this check. */
-static int check_may_reveal(const struct client_auth *a, struct errmsg *em)
+[[nodiscard]] static int check_may_reveal(const struct client_auth *a, struct errmsg *em)
 {
     const struct key_trust *trust = &a->opts.trust;
     const char *changed = server_key_changed(&trust->pin, &a->result.key);
@@ -281,13 +282,14 @@ static int check_may_reveal(const struct client_auth *a, struct errmsg *em)
                    : 0;
 }
 
-static int put_password(struct client_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int put_password(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     int rc = check_may_reveal(a, em);
     return rc ? rc : put_plugin_data(w, a->opts.password, strlen(a->opts.password) + 1, em);
 }
 
-static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struct errmsg *em)
+[[nodiscard]] static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how,
+                                     struct errmsg *em)
 {
     int rc = check_may_reveal(a, em);
     if (rc) {
@@ -301,7 +303,7 @@ static int ask_for_key(struct client_auth *a, struct wire *w, uint8_t how, struc
 }
 
 /* The server has asked for another authentication plugin. Sends that plugin's first answer. */
-static int answer_switch(struct client_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int answer_switch(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     uint8_t out[ED25519_SIZE] = {};
     size_t n = 0;
@@ -325,8 +327,8 @@ static int answer_switch(struct client_auth *a, struct wire *w, struct errmsg *e
     return put_plugin_data(w, out, n, em);
 }
 
-static int on_switch(struct client_auth *a, struct wire *w, const struct packet *p,
-                     struct errmsg *em)
+[[nodiscard]] static int on_switch(struct client_auth *a, struct wire *w, const struct packet *p,
+                                   struct errmsg *em)
 {
     struct cur c = packet_body(p);
     if (cur_left(&c) == 0) {
@@ -370,7 +372,8 @@ static struct cur plugin_data(const struct packet *p)
     return c;
 }
 
-static int on_more(struct client_auth *a, struct wire *w, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int on_more(struct client_auth *a, struct wire *w, const struct packet *p,
+                                 struct errmsg *em)
 {
     struct cur c = plugin_data(p);
     uint8_t what = cur_u8(&c);
@@ -386,7 +389,8 @@ static int on_more(struct client_auth *a, struct wire *w, const struct packet *p
     return a->result.tls || a->opts.local ? put_password(a, w, em) : ask_for_key(a, w, ASK_KEY, em);
 }
 
-static int on_key(struct client_auth *a, struct wire *w, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int on_key(struct client_auth *a, struct wire *w, const struct packet *p,
+                                struct errmsg *em)
 {
     uint8_t out[RSA_OUT_MAX];
     size_t n;
@@ -416,7 +420,8 @@ static bool is_about_account(unsigned code)
            code == ER_ACCOUNT_LOCKED;
 }
 
-static int client_auth_on_error(struct client_auth *a, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int client_auth_on_error(struct client_auth *a, const struct packet *p,
+                                              struct errmsg *em)
 {
     char message[512];
     if (err_packet_parse(p, &a->result.code, a->result.sqlstate, message, sizeof(message))) {
@@ -426,7 +431,7 @@ static int client_auth_on_error(struct client_auth *a, const struct packet *p, s
     return err_set(em, code, "%s (%u)", message, a->result.code);
 }
 
-static int client_auth_on_ok(struct client_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int client_auth_on_ok(struct client_auth *a, struct wire *w, struct errmsg *em)
 {
     a->state = DONE;
     wire_seq_reset(w);
@@ -440,8 +445,8 @@ static int client_auth_on_ok(struct client_auth *a, struct wire *w, struct errms
     return CLIENT_AUTH_DONE;
 }
 
-static int client_auth_dispatch(struct client_auth *a, struct wire *w, const struct packet *p,
-                                struct errmsg *em)
+[[nodiscard]] static int client_auth_dispatch(struct client_auth *a, struct wire *w,
+                                              const struct packet *p, struct errmsg *em)
 {
     uint8_t kind = packet_kind(p);
     if (p->len && kind == 0xff) {

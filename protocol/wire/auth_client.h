@@ -86,8 +86,8 @@ struct client_auth_result {
 
 struct client_auth *client_auth_new(const struct client_auth_opts *opts);
 void client_auth_free(struct client_auth *a); /* clears the password from memory; NULL is allowed */
-int client_auth_packet(struct client_auth *a, struct wire *w, const struct packet *p,
-                       struct errmsg *em);
+[[nodiscard]] int client_auth_packet(struct client_auth *a, struct wire *w, const struct packet *p,
+                                     struct errmsg *em);
 const struct client_auth_result *client_auth_result(const struct client_auth *a);
 
 #endif

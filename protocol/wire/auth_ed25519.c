@@ -110,8 +110,9 @@ static void curve_open(struct curve *c)
     EC_POINT_free(base);
 }
 
-static int sign_with_key(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
-                         uint8_t out[ED25519_SIZE], uint8_t key[BYTES])
+[[nodiscard]] static int sign_with_key(const char *password, size_t n,
+                                       const uint8_t nonce[ED25519_NONCE],
+                                       uint8_t out[ED25519_SIZE], uint8_t key[BYTES])
 {
     struct curve c = {.ctx = BN_CTX_secure_new()};
     uint8_t secret[DIGEST], scalar[BYTES];

@@ -126,7 +126,7 @@ uint32_t account_secret_stamp(const struct account_secret *secret, const struct 
     return stamp;
 }
 
-static int native_from_hash(struct account_secret *secret, const char *hash, size_t n)
+[[nodiscard]] static int native_from_hash(struct account_secret *secret, const char *hash, size_t n)
 {
     if (n != 1 + 2 * NATIVE_SIZE || hash[0] != '*') {
         return E_MALFORMED;

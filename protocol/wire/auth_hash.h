@@ -85,8 +85,8 @@ uint32_t account_secret_stamp(const struct account_secret *secret, const struct 
 void account_secret_restrict(struct account_secret *secret, enum auth_plugin plugin);
 /* Makes a secret from the hash that a server shows: "*" and 40 hex digits, or the stored form of
  * caching_sha2_password. Returns 0 or E_MALFORMED. */
-int account_secret_from_hash(struct account_secret *secret, enum auth_plugin plugin,
-                             const void *hash, size_t n);
+[[nodiscard]] int account_secret_from_hash(struct account_secret *secret, enum auth_plugin plugin,
+                                           const void *hash, size_t n);
 
 /* Encrypts the password hashes `native` and `sha2` (the verifiers) for storage. Without the key,
  * passwords can only be guessed with `stored`, which is salted and slow. */
@@ -110,8 +110,8 @@ size_t auth_scramble(enum auth_plugin plugin, const char *password, size_t n,
 
 /* Checks a client's response of n bytes for a plugin. n = 0 means an empty password. A wrong length
  * does not match. */
-bool auth_verify(const struct account_secret *secret, enum auth_plugin plugin,
-                 const uint8_t salt[AUTH_SALT], const uint8_t *response, size_t n);
+[[nodiscard]] bool auth_verify(const struct account_secret *secret, enum auth_plugin plugin,
+                               const uint8_t salt[AUTH_SALT], const uint8_t *response, size_t n);
 
 /* Makes random bytes valid for a salt: 7 bits each, and neither NUL nor '$'. */
 void auth_salt_fit(uint8_t salt[AUTH_SALT]);
@@ -120,13 +120,14 @@ void auth_salt_fit(uint8_t salt[AUTH_SALT]);
  * with the server's key in PEM form. *n is the length of the result, which is that of the key.
  * Returns 0, E_TOOBIG (the password is too long) or E_MALFORMED (there is no RSA key, or its size
  * does not fit the password or `out`). */
-int sha2_rsa_encrypt(const char *password, size_t npassword, const uint8_t salt[AUTH_SALT],
-                     const void *pem, size_t npem, uint8_t *out, size_t size, size_t *n);
+[[nodiscard]] int sha2_rsa_encrypt(const char *password, size_t npassword,
+                                   const uint8_t salt[AUTH_SALT], const void *pem, size_t npem,
+                                   uint8_t *out, size_t size, size_t *n);
 
 /* ---- stored form of caching_sha2_password: "$A$005$" salt digest ---- */
 
 /* Returns 0, or E_MALFORMED if the text is not such a stored form. */
-int sha2_stored_parse(const void *text, size_t n, struct sha2_stored *stored);
+[[nodiscard]] int sha2_stored_parse(const void *text, size_t n, struct sha2_stored *stored);
 /* Makes the stored form of a password. n must be at most AUTH_PASSWORD_MAX. */
 void sha2_stored_set(struct sha2_stored *stored, const char *password, size_t n,
                      const uint8_t salt[SHA2_STORED_SALT]);
@@ -141,10 +142,10 @@ void sha256_crypt(const char *password, size_t n, const uint8_t *salt, size_t ns
 /* ---- MariaDB's ed25519 ---- */
 
 /* The public key that a server stores for this password. Returns 0 or E_NOMEM. */
-int ed25519_public_key(const char *password, size_t n, uint8_t key[ED25519_KEY]);
+[[nodiscard]] int ed25519_public_key(const char *password, size_t n, uint8_t key[ED25519_KEY]);
 /* Signs the server's nonce with the password. Returns 0 or E_NOMEM. */
-int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
-                 uint8_t out[ED25519_SIZE]);
+[[nodiscard]] int ed25519_sign(const char *password, size_t n, const uint8_t nonce[ED25519_NONCE],
+                               uint8_t out[ED25519_SIZE]);
 
 /* ---- a server's RSA key, for passwords over unencrypted connections (auth_rsa.c) ---- */
 
@@ -154,16 +155,17 @@ constexpr int AUTH_RSA_BITS = 2048;
 constexpr int AUTH_RSA_OUT_MAX = 1024;
 
 /* Makes a new private key as PEM text. Takes up to a second. */
-int auth_rsa_make(struct buf *pem, struct errmsg *em);
+[[nodiscard]] int auth_rsa_make(struct buf *pem, struct errmsg *em);
 /* Reads a private key. Returns NULL if the text is not an RSA key of 2048 to 8192 bits. */
-struct auth_rsa *auth_rsa_new(const char *pem, struct errmsg *em);
+[[nodiscard]] struct auth_rsa *auth_rsa_new(const char *pem, struct errmsg *em);
 struct auth_rsa *auth_rsa_ref(struct auth_rsa *rsa); /* NULL is allowed */
 void auth_rsa_free(struct auth_rsa *rsa);            /* drops one reference; NULL is allowed */
 /* the public key as PEM text, which is sent to clients */
 const char *auth_rsa_public(const struct auth_rsa *rsa);
 /* Decrypts what sha2_rsa_encrypt has made. *nout is the length of the password without its NUL.
  * Returns 0 or E_MALFORMED. There is no message, so that the peer cannot learn why it failed. */
-int auth_rsa_decrypt(const struct auth_rsa *rsa, const uint8_t *data, size_t n,
-                     const uint8_t salt[AUTH_SALT], char out[AUTH_RSA_OUT_MAX], size_t *nout);
+[[nodiscard]] int auth_rsa_decrypt(const struct auth_rsa *rsa, const uint8_t *data, size_t n,
+                                   const uint8_t salt[AUTH_SALT], char out[AUTH_RSA_OUT_MAX],
+                                   size_t *nout);
 
 #endif

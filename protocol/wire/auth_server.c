@@ -118,8 +118,8 @@ int server_auth_start(struct server_auth *a, struct wire *w)
 
 /* ---- how it ends ---- */
 
-static int refuse_login(struct server_auth *a, struct wire *w, bool with_password,
-                        struct errmsg *em)
+[[nodiscard]] static int refuse_login(struct server_auth *a, struct wire *w, bool with_password,
+                                      struct errmsg *em)
 {
     char text[512];
     snprintf(text, sizeof(text), "Access denied for user '%s'@'%s' (using password: %s)",
@@ -134,7 +134,8 @@ static int bad_handshake(struct wire *w, int code, struct errmsg *em, const char
     return err_set(em, code, "bad handshake: %s", why);
 }
 
-static int accept_login(struct server_auth *a, struct wire *w, bool scrambled, struct errmsg *em)
+[[nodiscard]] static int accept_login(struct server_auth *a, struct wire *w, bool scrambled,
+                                      struct errmsg *em)
 {
     static const uint8_t fast_ok[] = {1, 3};
     if (a->opts.require_tls && !a->result.tls && !a->opts.is_local) {
@@ -163,8 +164,8 @@ int server_auth_admit(struct server_auth *a, struct wire *w, struct errmsg *em)
     return rc ? rc : SERVER_AUTH_DONE;
 }
 
-static int put_switch(struct server_auth *a, struct wire *w, enum auth_plugin plugin,
-                      struct errmsg *em)
+[[nodiscard]] static int put_switch(struct server_auth *a, struct wire *w, enum auth_plugin plugin,
+                                    struct errmsg *em)
 {
     a->result.plugin = plugin;
     a->state = SWITCHED;
@@ -177,7 +178,7 @@ static int put_switch(struct server_auth *a, struct wire *w, enum auth_plugin pl
     return rc ? err_set(em, rc, "%s", err_text(rc)) : SERVER_AUTH_MORE;
 }
 
-static bool find_account(struct server_auth *a, struct account_secret *secret)
+[[nodiscard]] static bool find_account(struct server_auth *a, struct account_secret *secret)
 {
     a->result.checks++;
     account_secret_none(secret);
@@ -189,7 +190,7 @@ static bool find_account(struct server_auth *a, struct account_secret *secret)
     return known;
 }
 
-static int ask_password(struct server_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int ask_password(struct server_auth *a, struct wire *w, struct errmsg *em)
 {
     static const uint8_t full[] = {1, 4};
     a->state = FULL;
@@ -199,8 +200,8 @@ static int ask_password(struct server_auth *a, struct wire *w, struct errmsg *em
 
 /* Checks the scramble for result.plugin. The steps are the same whether the account exists or not,
  * except for accounts with mysql_native_password alone. */
-static int check_scramble(struct server_auth *a, struct wire *w, const uint8_t *answer, size_t n,
-                          struct errmsg *em)
+[[nodiscard]] static int check_scramble(struct server_auth *a, struct wire *w,
+                                        const uint8_t *answer, size_t n, struct errmsg *em)
 {
     if (a->result.plugin == AUTH_SHA2 && n == 1 && answer[0] == 0) {
         n = 0; /* caching_sha2_password sends one NUL for "no password" */
@@ -232,8 +233,8 @@ static int check_scramble(struct server_auth *a, struct wire *w, const uint8_t *
 }
 
 /* Checks the password. It has `n` bytes, and need not end with a NUL. */
-static int check_password(struct server_auth *a, struct wire *w, const char *password, size_t n,
-                          struct errmsg *em)
+[[nodiscard]] static int check_password(struct server_auth *a, struct wire *w, const char *password,
+                                        size_t n, struct errmsg *em)
 {
     struct account_secret secret;
     bool known = find_account(a, &secret);
@@ -251,7 +252,7 @@ static int check_password(struct server_auth *a, struct wire *w, const char *pas
     return matches ? accept_login(a, w, false, em) : refuse_login(a, w, true, em);
 }
 
-static int send_key(struct server_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int send_key(struct server_auth *a, struct wire *w, struct errmsg *em)
 {
     struct buf *b = wire_begin(w);
     buf_u8(b, 1);
@@ -262,8 +263,8 @@ static int send_key(struct server_auth *a, struct wire *w, struct errmsg *em)
 }
 
 /* Handles the client's answer to our request for the password itself (the bytes 01 04). */
-static int on_password(struct server_auth *a, struct wire *w, const struct packet *p,
-                       struct errmsg *em)
+[[nodiscard]] static int on_password(struct server_auth *a, struct wire *w, const struct packet *p,
+                                     struct errmsg *em)
 {
     char password[AUTH_RSA_OUT_MAX];
     size_t n = 0;
@@ -383,7 +384,7 @@ static void read_response(struct server_auth *a, struct cur *c, struct response 
     read_compression(a, c);
 }
 
-static int server_start_tls(struct server_auth *a, struct wire *w, struct errmsg *em)
+[[nodiscard]] static int server_start_tls(struct server_auth *a, struct wire *w, struct errmsg *em)
 {
     struct tls *tls = tls_server_new(a->opts.tls, em);
     if (!tls) {
@@ -395,8 +396,8 @@ static int server_start_tls(struct server_auth *a, struct wire *w, struct errmsg
 }
 
 /* Finds out which plugin the client uses, and whether it has sent a scramble for it. */
-static int choose_plugin(struct server_auth *a, struct wire *w, const struct response *r,
-                         struct errmsg *em)
+[[nodiscard]] static int choose_plugin(struct server_auth *a, struct wire *w,
+                                       const struct response *r, struct errmsg *em)
 {
     enum auth_plugin named = r->plugin ? auth_plugin_of(r->plugin, r->nplugin) : AUTH_NATIVE;
     if (!auth_plugin_served(named)) {
@@ -409,8 +410,8 @@ static int choose_plugin(struct server_auth *a, struct wire *w, const struct res
     return answered ? check_scramble(a, w, r->answer, r->nanswer, em) : put_switch(a, w, named, em);
 }
 
-static int on_response(struct server_auth *a, struct wire *w, const struct packet *p,
-                       struct errmsg *em)
+[[nodiscard]] static int on_response(struct server_auth *a, struct wire *w, const struct packet *p,
+                                     struct errmsg *em)
 {
     struct cur c = cur_of(p->data, p->len);
     uint32_t caps = cur_u32(&c);

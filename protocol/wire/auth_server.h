@@ -109,17 +109,18 @@ struct server_auth_result {
 };
 
 /* Completes the login; see owner_admits. Returns SERVER_AUTH_DONE or an error. */
-int server_auth_admit(struct server_auth *a, struct wire *w, struct errmsg *em);
+[[nodiscard]] int server_auth_admit(struct server_auth *a, struct wire *w, struct errmsg *em);
 struct server_auth *server_auth_new(const struct server_auth_opts *opts);
 void server_auth_free(struct server_auth *a); /* NULL is allowed */
 int server_auth_start(struct server_auth *a, struct wire *w);
 /* Handles COM_CHANGE_USER on a connection that is logged in. Use a new struct with a new salt, and
  * call this instead of server_auth_start; it switches the client to the new salt. `caps` and `tls`
  * describe the connection as it is now. */
-int server_auth_change_user(struct server_auth *a, struct wire *w, const struct packet *p,
-                            uint32_t caps, bool tls, struct errmsg *em);
-int server_auth_packet(struct server_auth *a, struct wire *w, const struct packet *p,
-                       struct errmsg *em);
+[[nodiscard]] int server_auth_change_user(struct server_auth *a, struct wire *w,
+                                          const struct packet *p, uint32_t caps, bool tls,
+                                          struct errmsg *em);
+[[nodiscard]] int server_auth_packet(struct server_auth *a, struct wire *w, const struct packet *p,
+                                     struct errmsg *em);
 
 /* True if the client was asked for the password itself. Its next packet then has the password, or
  * asks for our RSA key. The caller may delay that packet, because checking a password takes

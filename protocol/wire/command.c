@@ -94,8 +94,8 @@ int command_kill(const struct packet *p, uint32_t *thread_id, struct errmsg *em)
 
 /* ---- COM_REGISTER_SLAVE ---- */
 
-static int read_short_text(struct cur *c, char *to, size_t size, const char *name,
-                           struct errmsg *em)
+[[nodiscard]] static int read_short_text(struct cur *c, char *to, size_t size, const char *name,
+                                         struct errmsg *em)
 {
     uint8_t n = cur_u8(c);
     if (cur_left(c) >= n && n >= size) {
@@ -226,8 +226,8 @@ int command_put_binlog_dump(struct wire *w, const struct binlog_dump *d)
 
 constexpr int EVENT_HEADER_MIN = 19;
 
-static int parse_event(const struct packet *p, bool semisync, struct stream_packet *s,
-                       struct errmsg *em)
+[[nodiscard]] static int parse_event(const struct packet *p, bool semisync, struct stream_packet *s,
+                                     struct errmsg *em)
 {
     struct cur c = packet_body(p);
     if (semisync) {

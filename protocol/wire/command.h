@@ -38,7 +38,7 @@ enum command : uint8_t {
 };
 
 /* Sets the message for a packet that cannot be read. Returns E_MALFORMED. */
-int command_malformed(struct errmsg *em, const char *what);
+[[nodiscard]] int command_malformed(struct errmsg *em, const char *what);
 
 /* For commands without a body, such as QUIT, PING, STATISTICS and RESET_CONNECTION. */
 int command_put(struct wire *w, enum command command);
@@ -47,17 +47,17 @@ int command_put(struct wire *w, enum command command);
 
 /* Finds the text of the statement. Query attributes come before it if both sides have that
  * capability. `caps` are the capabilities that both sides have. */
-int command_query(const struct packet *p, uint32_t caps, const char **text, size_t *n,
-                  struct errmsg *em);
+[[nodiscard]] int command_query(const struct packet *p, uint32_t caps, const char **text, size_t *n,
+                                struct errmsg *em);
 int command_put_query(struct wire *w, uint32_t caps, const char *text, size_t n);
 
 /* ---- COM_INIT_DB, COM_PROCESS_KILL ---- */
 
-int command_init_db(const struct packet *p, char *db, size_t size, struct errmsg *em);
+[[nodiscard]] int command_init_db(const struct packet *p, char *db, size_t size, struct errmsg *em);
 /* COM_SET_OPTION has one option: 0 allows several statements in one text, 1 allows only one (*off
  * is true). */
-int command_set_option(const struct packet *p, bool *off, struct errmsg *em);
-int command_kill(const struct packet *p, uint32_t *thread_id, struct errmsg *em);
+[[nodiscard]] int command_set_option(const struct packet *p, bool *off, struct errmsg *em);
+[[nodiscard]] int command_kill(const struct packet *p, uint32_t *thread_id, struct errmsg *em);
 
 /* ---- COM_REGISTER_SLAVE ---- */
 
@@ -72,7 +72,8 @@ struct register_slave {
 };
 
 /* E_TOOBIG: a text is too long. Then send the message in `em` to the client, with error 1105. */
-int command_register_slave(const struct packet *p, struct register_slave *r, struct errmsg *em);
+[[nodiscard]] int command_register_slave(const struct packet *p, struct register_slave *r,
+                                         struct errmsg *em);
 int command_put_register_slave(struct wire *w, const struct register_slave *r);
 
 /* ---- COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID ---- */
@@ -98,10 +99,11 @@ struct binlog_dump {
 };
 
 /* Reads COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID. */
-int command_binlog_dump(const struct packet *p, struct binlog_dump *d, struct errmsg *em);
+[[nodiscard]] int command_binlog_dump(const struct packet *p, struct binlog_dump *d,
+                                      struct errmsg *em);
 
 /* Builds the command that by_gtid selects. E_INVALID: a position above 4 GiB without by_gtid. */
-int command_put_binlog_dump(struct wire *w, const struct binlog_dump *d);
+[[nodiscard]] int command_put_binlog_dump(struct wire *w, const struct binlog_dump *d);
 
 /* ---- the dump's stream, and semi-sync ---- */
 
@@ -121,7 +123,8 @@ struct stream_packet {
 
 /* Reads a packet of the stream. `semisync`: both sides have switched semi-sync on, so two extra
  * bytes must come before each event. */
-int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s, struct errmsg *em);
+[[nodiscard]] int stream_parse(const struct packet *p, bool semisync, struct stream_packet *s,
+                               struct errmsg *em);
 
 /* Puts `count` events, which follow each other in memory. Event i has sizes[i] bytes, fits into one
  * packet fragment, and does not ask for an ACK. */

@@ -146,8 +146,8 @@ int compress_pack(struct compress *c, const void *data, size_t n, uint8_t *seq, 
 /* ---- in ---- */
 
 /* Decompresses n bytes. They must give exactly `size` bytes. */
-static bool decompress_frame(struct compress *c, const uint8_t *data, size_t n, uint8_t *to,
-                             size_t size)
+[[nodiscard]] static bool decompress_frame(struct compress *c, const uint8_t *data, size_t n,
+                                           uint8_t *to, size_t size)
 {
     if (c->choice.kind == COMPRESS_ZSTD) {
         size_t got = ZSTD_decompressDCtx(c->zin, to, size, data, n);

@@ -36,7 +36,7 @@ struct compress_choice {
 const char *compress_name(enum compress_kind kind);
 /* Parses "", "none", "zlib", "zstd" or "zstd:LEVEL", in upper or lower case. Returns 0, or
  * E_INVALID for any other text. */
-int compress_parse(const char *text, struct compress_choice *choice);
+[[nodiscard]] int compress_parse(const char *text, struct compress_choice *choice);
 
 struct compress;
 
@@ -51,7 +51,7 @@ int compress_pack(struct compress *c, const void *data, size_t n, uint8_t *seq, 
 /* Reads the first frame in n bytes. Returns 1 if it was complete: its content was appended to
  * `out`, *used is the size of the frame and *seq its number. Returns 0 if the frame is incomplete.
  * E_MALFORMED: the content is damaged. E_TOOBIG, E_NOMEM: it does not fit into `out`. */
-int compress_unpack(struct compress *c, const uint8_t *data, size_t n, size_t *used, uint8_t *seq,
-                    struct buf *out, struct errmsg *em);
+[[nodiscard]] int compress_unpack(struct compress *c, const uint8_t *data, size_t n, size_t *used,
+                                  uint8_t *seq, struct buf *out, struct errmsg *em);
 
 #endif

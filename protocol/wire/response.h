@@ -32,7 +32,7 @@ struct response {
 void response_begin(struct response *r, enum command command, uint32_t caps, uint16_t status);
 /* Returns RESPONSE_MORE or RESPONSE_DONE. E_MALFORMED: the bytes are not such a response, continue
  * after its end, or ask the client for a local file. */
-int response_feed(struct response *r, const uint8_t *data, size_t n);
+[[nodiscard]] int response_feed(struct response *r, const uint8_t *data, size_t n);
 /* Could an ERR packet follow the bytes that were fed? */
 bool response_is_between_packets(const struct response *r);
 

@@ -135,13 +135,14 @@ void result_free(struct result *r);
 /* These pass the columns and rows of a complete result to another process of the same program.
  * result_load returns false, and leaves `r` unchanged, if the bytes are invalid. */
 void result_save(const struct result *r, struct buf *out);
-bool result_load(struct result *r, const void *data, size_t n);
+[[nodiscard]] bool result_load(struct result *r, const void *data, size_t n);
 void result_copy(struct result *to, const struct result *from); /* replaces `to` */
 size_t result_size(const struct result *r); /* bytes of its values and their index */
 
 /* Takes the next packet. Returns RESULT_MORE or RESULT_DONE. E_PEER, E_DENIED: an error of the
  * server; the connection can be used again. E_MALFORMED, E_TOOBIG: close the connection. */
-int result_packet(struct result *r, uint32_t caps, const struct packet *p, struct errmsg *em);
+[[nodiscard]] int result_packet(struct result *r, uint32_t caps, const struct packet *p,
+                                struct errmsg *em);
 
 /* NULL if there is no such column */
 const char *result_column_name(const struct result *r, size_t col);
@@ -155,7 +156,7 @@ const char *result_value(const struct result *r, size_t row, size_t col, size_t 
 const char *result_get(const struct result *r, size_t row, const char *column);
 
 /* Reads an ERR packet without a struct result. Returns 0 or E_MALFORMED. */
-int err_packet_parse(const struct packet *p, unsigned *code, char sqlstate[6], char *message,
-                     size_t size);
+[[nodiscard]] int err_packet_parse(const struct packet *p, unsigned *code, char sqlstate[6],
+                                   char *message, size_t size);
 
 #endif

@@ -92,7 +92,7 @@ size_t result_size(const struct result *r)
 
 /* ---- packets ---- */
 
-static int result_malformed(struct errmsg *em, const char *what)
+[[nodiscard]] static int result_malformed(struct errmsg *em, const char *what)
 {
     return err_set(em, E_MALFORMED, "malformed result: %s", what);
 }
@@ -121,7 +121,8 @@ int err_packet_parse(const struct packet *p, unsigned *code, char sqlstate[6], c
     return 0;
 }
 
-static int result_on_error(struct result *r, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int result_on_error(struct result *r, const struct packet *p,
+                                         struct errmsg *em)
 {
     if (err_packet_parse(p, &r->code, r->sqlstate, r->message, sizeof(r->message))) {
         return result_malformed(em, "error packet");
@@ -134,7 +135,7 @@ static int result_on_error(struct result *r, const struct packet *p, struct errm
 
 /* Reads an OK packet, or the one that replaces EOF. The bytes after the warnings are for people or
  * for session tracking, and are ignored. */
-static int result_on_ok(struct result *r, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int result_on_ok(struct result *r, const struct packet *p, struct errmsg *em)
 {
     struct cur c = packet_body(p);
     uint64_t affected = cur_lenenc(&c);
@@ -150,7 +151,7 @@ static int result_on_ok(struct result *r, const struct packet *p, struct errmsg 
     return RESULT_DONE;
 }
 
-static int result_on_eof(struct result *r, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int result_on_eof(struct result *r, const struct packet *p, struct errmsg *em)
 {
     struct cur c = packet_body(p);
     r->warnings = cur_u16(&c);
@@ -199,14 +200,14 @@ static void result_add_cell(struct result *r, const void *data, size_t n, uint8_
     }
 }
 
-static int result_check_size(const struct result *r, struct errmsg *em)
+[[nodiscard]] static int result_check_size(const struct result *r, struct errmsg *em)
 {
     int err = r->text.err ? r->text.err : r->index.err;
     return err ? err_set(em, err, "result larger than %zu bytes", r->text.max) : RESULT_MORE;
 }
 
-static int result_on_column(struct result *r, uint32_t caps, const struct packet *p,
-                            struct errmsg *em)
+[[nodiscard]] static int result_on_column(struct result *r, uint32_t caps, const struct packet *p,
+                                          struct errmsg *em)
 {
     struct cur c = cur_of(p->data, p->len);
     const uint8_t *name = nullptr;
@@ -233,7 +234,8 @@ static int result_on_column(struct result *r, uint32_t caps, const struct packet
     return result_check_size(r, em);
 }
 
-static int result_on_row(struct result *r, uint32_t caps, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int result_on_row(struct result *r, uint32_t caps, const struct packet *p,
+                                       struct errmsg *em)
 {
     if (caps & CAP_DEPRECATE_EOF && packet_kind(p) == 0xfe && p->len < PACKET_FRAGMENT) {
         return result_on_ok(r, p, em);
@@ -264,7 +266,8 @@ static int result_on_row(struct result *r, uint32_t caps, const struct packet *p
     return rc;
 }
 
-static int result_on_first(struct result *r, const struct packet *p, struct errmsg *em)
+[[nodiscard]] static int result_on_first(struct result *r, const struct packet *p,
+                                         struct errmsg *em)
 {
     if (packet_kind(p) == 0x00) {
         return result_on_ok(r, p, em);

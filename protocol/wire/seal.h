@@ -51,7 +51,7 @@ void seal_close(struct seal *seal, const struct seal_key *key, const uint8_t non
                 void *text, size_t n);
 /* Decrypts the text in place. If the text is not encrypted, returns true and does nothing. Returns
  * false if the text cannot be used: it was encrypted with another key, or is damaged. */
-bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t n);
+[[nodiscard]] bool seal_open(struct seal *seal, const struct seal_key *key, void *text, size_t n);
 
 void seal_put(struct buf *b, const struct seal *seal);
 /* Reads the seal of an encrypted text. The cursor becomes bad if the key id is 0. */

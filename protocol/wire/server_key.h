@@ -31,7 +31,7 @@ struct key_trust {
 void server_key_fingerprint(const char *kind, const void *key, size_t n,
                             char out[FINGERPRINT_SIZE]);
 /* Stores a fingerprint in its field. False: the text is not a fingerprint. */
-bool server_key_set(struct server_key *key, const char *fingerprint);
+[[nodiscard]] bool server_key_set(struct server_key *key, const char *fingerprint);
 /* Returns the fingerprint of `seen` that contradicts the pin, or NULL. */
 const char *server_key_changed(const struct server_key *pin, const struct server_key *seen);
 /* Adds the keys of `seen` that the pin lacks. False: there are none, or a key has changed. */

@@ -32,16 +32,16 @@ struct statement_value {
 
 /* Reads the id at the beginning of EXECUTE, SEND_LONG_DATA, CLOSE, RESET and FETCH. STATEMENT_LAST
  * means the statement that was prepared last. */
-int statement_id(const struct packet *p, uint32_t *id, struct errmsg *em);
+[[nodiscard]] int statement_id(const struct packet *p, uint32_t *id, struct errmsg *em);
 
 /* Reads the n values of COM_STMT_EXECUTE. Keep `values` from one call to the next: a client may
  * send the types only once. */
-int statement_values(const struct packet *p, uint32_t caps, struct statement_value *values,
-                     size_t n, struct errmsg *em);
+[[nodiscard]] int statement_values(const struct packet *p, uint32_t caps,
+                                   struct statement_value *values, size_t n, struct errmsg *em);
 
 /* Reads COM_STMT_SEND_LONG_DATA: a piece of the value of one parameter. */
-int statement_long_data(const struct packet *p, uint16_t *parameter, const uint8_t **data,
-                        size_t *n, struct errmsg *em);
+[[nodiscard]] int statement_long_data(const struct packet *p, uint16_t *parameter,
+                                      const uint8_t **data, size_t *n, struct errmsg *em);
 
 /* Reads `count` values with their NULL bitmap and types, and stores the first n. The others are
  * query attributes. */

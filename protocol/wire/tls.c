@@ -113,7 +113,7 @@ static int bio_read(BIO *bio, char *to, size_t n, size_t *got)
     return 1;
 }
 
-static int bio_write(BIO *bio, const char *data, size_t n, size_t *put)
+[[nodiscard]] static int bio_write(BIO *bio, const char *data, size_t n, size_t *put)
 {
     struct tls *tls = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
@@ -156,7 +156,7 @@ static bool is_given(const char *text)
     return text && text[0];
 }
 
-static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
+[[nodiscard]] static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 {
     BIO *bio = bio_of_text(pem);
     X509 *cert = bio_next_cert(bio);
@@ -173,7 +173,7 @@ static int use_cert(SSL_CTX *ssl, const char *pem, struct errmsg *em)
     return ok ? 0 : tls_fail(em, E_TLS, "cannot use the certificate");
 }
 
-static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
+[[nodiscard]] static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
 {
     BIO *bio = bio_of_text(pem);
     EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, nullptr, bio_no_passphrase, nullptr)
@@ -184,7 +184,7 @@ static int use_key(SSL_CTX *ssl, const char *pem, struct errmsg *em)
     return ok ? 0 : tls_fail(em, E_TLS, "cannot use the key");
 }
 
-static int use_ca(SSL_CTX *ssl, const char *pem, bool show, struct errmsg *em)
+[[nodiscard]] static int use_ca(SSL_CTX *ssl, const char *pem, bool show, struct errmsg *em)
 {
     BIO *bio = bio_of_text(pem);
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
@@ -219,8 +219,8 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
     return ok;
 }
 
-static int tls_setup_ctx(SSL_CTX *ssl, const struct tls_files *files, bool server,
-                         struct errmsg *em)
+[[nodiscard]] static int tls_setup_ctx(SSL_CTX *ssl, const struct tls_files *files, bool server,
+                                       struct errmsg *em)
 {
     static const unsigned char session_of[] = "holdfast";
     SSL_CTX_set_options(ssl, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
@@ -363,7 +363,8 @@ void tls_ctx_require_peer(struct tls_ctx *ctx, const char *name)
     ctx->peer_name = mem_str(name);
 }
 
-static SSL_CTX *ssl_from_files(const struct tls_files *files, bool server, struct errmsg *em)
+[[nodiscard]] static SSL_CTX *ssl_from_files(const struct tls_files *files, bool server,
+                                             struct errmsg *em)
 {
     ERR_clear_error();
     SSL_CTX *ssl = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
@@ -460,7 +461,7 @@ void tls_ctx_free(struct tls_ctx *ctx)
 
 /* ---- sessions ---- */
 
-static struct tls *tls_session_new(struct tls_ctx *ctx, struct errmsg *em)
+[[nodiscard]] static struct tls *tls_session_new(struct tls_ctx *ctx, struct errmsg *em)
 {
     ERR_clear_error();
     SSL *ssl = SSL_new(ctx->ssl);
@@ -477,7 +478,7 @@ static struct tls *tls_session_new(struct tls_ctx *ctx, struct errmsg *em)
     return tls;
 }
 
-static bool set_server_name(struct tls *tls, const char *name)
+[[nodiscard]] static bool set_server_name(struct tls *tls, const char *name)
 {
     X509_VERIFY_PARAM *param = SSL_get0_param(tls->ssl);
     bool verify = tls->ctx->mode == TLS_VERIFY_IDENTITY;
@@ -495,7 +496,7 @@ static bool set_server_name(struct tls *tls, const char *name)
            (!verify || SSL_set1_host(tls->ssl, name) == 1);
 }
 
-static struct tls *set_required_name(struct tls *tls, struct errmsg *em)
+[[nodiscard]] static struct tls *set_required_name(struct tls *tls, struct errmsg *em)
 {
     if (tls->ctx->peer_name) {
         mem_free(tls->name);
@@ -544,7 +545,8 @@ void tls_free(struct tls *tls)
 }
 
 /* Finds out why an SSL call ended. Returns 0 if it only waits for more bytes. */
-static int tls_check_result(struct tls *tls, int result, const char *what, struct errmsg *em)
+[[nodiscard]] static int tls_check_result(struct tls *tls, int result, const char *what,
+                                          struct errmsg *em)
 {
     switch (SSL_get_error(tls->ssl, result)) {
     case SSL_ERROR_WANT_READ: return 0;
@@ -562,7 +564,7 @@ static int tls_check_result(struct tls *tls, int result, const char *what, struc
     return tls_fail(em, E_TLS, what);
 }
 
-static int tls_decrypt(struct tls *tls, struct buf *plain, struct errmsg *em)
+[[nodiscard]] static int tls_decrypt(struct tls *tls, struct buf *plain, struct errmsg *em)
 {
     constexpr int RECORD = 16384; /* max content of a TLS record, in bytes */
     for (;;) {

@@ -34,7 +34,7 @@ enum tls_mode {
 
 const char *tls_mode_name(enum tls_mode mode);
 /* Parses the name of a mode, in upper or lower case, with '-' or '_'. Returns 0 or E_INVALID. */
-int tls_mode_parse(const char *text, enum tls_mode *mode);
+[[nodiscard]] int tls_mode_parse(const char *text, enum tls_mode *mode);
 
 /* Empty or NULL texts mean that there is no such file. */
 struct tls_files {
@@ -45,8 +45,8 @@ struct tls_files {
 };
 
 /* The mode must not be DISABLED. On failure returns NULL and sets `em`. */
-struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files,
-                               struct errmsg *em);
+[[nodiscard]] struct tls_ctx *tls_client_ctx(enum tls_mode mode, const struct tls_files *files,
+                                             struct errmsg *em);
 
 /* Lets a client trust each certificate of `ca`, even a server's own one that a CA has signed. */
 void tls_ctx_trust_each(struct tls_ctx *ctx);
@@ -55,12 +55,13 @@ void tls_ctx_ignore_dates(struct tls_ctx *ctx);
 
 /* `cert` and `key` are required. With `ca`, a client may show a certificate, which must then be
  * signed by that CA. */
-struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em);
+[[nodiscard]] struct tls_ctx *tls_server_ctx(const struct tls_files *files, struct errmsg *em);
 
 /* For peers that share a key and have no certificates; each side proves that it knows the key. Uses
  * TLS 1.3, with a new key exchange for each session. */
 constexpr int TLS_PSK_BYTES = 32;
-struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES], struct errmsg *em);
+[[nodiscard]] struct tls_ctx *tls_psk_ctx(bool server, const uint8_t key[TLS_PSK_BYTES],
+                                          struct errmsg *em);
 
 /* The same for members whose key may be in rotation. A client uses the first key, and a server
  * accepts both. A client names its key only if it has two. */
@@ -68,13 +69,14 @@ struct tls_psk {
     uint32_t id; /* 0: there is no such key */
     uint8_t key[TLS_PSK_BYTES];
 };
-struct tls_ctx *tls_members_ctx(bool server, const struct tls_psk keys[2], struct errmsg *em);
+[[nodiscard]] struct tls_ctx *tls_members_ctx(bool server, const struct tls_psk keys[2],
+                                              struct errmsg *em);
 
 /* A guest is a client with a key of its own, which the server looks up by the guest's name. As with
  * tls_psk_ctx, each side proves that it knows the key. tls_guest_ctx is for the guest. */
 constexpr int TLS_GUEST_NAME_SIZE = 32;
-struct tls_ctx *tls_guest_ctx(const char *name, const uint8_t key[TLS_PSK_BYTES],
-                              struct errmsg *em);
+[[nodiscard]] struct tls_ctx *tls_guest_ctx(const char *name, const uint8_t key[TLS_PSK_BYTES],
+                                            struct errmsg *em);
 /* Lets a new server session accept guests besides its usual peers. False: the name is unknown. */
 typedef bool tls_find_guest(void *arg, const char *name, uint8_t key[TLS_PSK_BYTES]);
 void tls_accept_guests(struct tls *tls, tls_find_guest *find, void *arg);
@@ -91,25 +93,27 @@ void tls_ctx_free(struct tls_ctx *ctx);           /* drops one reference; NULL i
 /* When our own certificate expires, in seconds since 1970. 0: there is no certificate. */
 uint64_t tls_ctx_expires(const struct tls_ctx *ctx);
 /* Appends our own certificate to `pem`. False: there is none. */
-bool tls_ctx_certificate(const struct tls_ctx *ctx, struct buf *pem);
+[[nodiscard]] bool tls_ctx_certificate(const struct tls_ctx *ctx, struct buf *pem);
 
 /* server_name is the name or address that the server's certificate must have in the mode
  * VERIFY_IDENTITY. In the other modes it may be NULL. If it is a name, the server is told (SNI). */
-struct tls *tls_client_new(struct tls_ctx *ctx, const char *server_name, struct errmsg *em);
-struct tls *tls_server_new(struct tls_ctx *ctx, struct errmsg *em);
+[[nodiscard]] struct tls *tls_client_new(struct tls_ctx *ctx, const char *server_name,
+                                         struct errmsg *em);
+[[nodiscard]] struct tls *tls_server_new(struct tls_ctx *ctx, struct errmsg *em);
 void tls_free(struct tls *tls);
 
 /* Takes n bytes from the peer. (With n = 0, a client begins the handshake.) Decrypted bytes are
  * appended to `plain`; bytes to send, such as handshake messages and alerts, to `out`. Returns 0 or
  * an error: E_TLS, E_TOOBIG, or E_CLOSED if the peer ended TLS properly. */
-int tls_feed(struct tls *tls, const void *data, size_t n, struct buf *plain, struct buf *out,
-             struct errmsg *em);
+[[nodiscard]] int tls_feed(struct tls *tls, const void *data, size_t n, struct buf *plain,
+                           struct buf *out, struct errmsg *em);
 
 /* True if the handshake is complete. Only then may tls_write be called. */
 bool tls_ready(const struct tls *tls);
 
 /* Encrypts all n bytes into `out`. */
-int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out, struct errmsg *em);
+[[nodiscard]] int tls_write(struct tls *tls, const void *data, size_t n, struct buf *out,
+                            struct errmsg *em);
 
 /* The fingerprint of the peer's public key, which stays the same if only the certificate is
  * renewed. */
@@ -121,8 +125,9 @@ const char *tls_cipher(const struct tls *tls);
  * `key`. `now` is in seconds since 1970; the certificate is valid from one day earlier, for ten
  * years. `serial` is a random number. The certificate is valid for all the names, which may be IP
  * addresses. The first one is its subject. */
-int tls_self_signed(const char *const *names, size_t nnames, int64_t now, uint64_t serial,
-                    struct buf *cert, struct buf *key, struct errmsg *em);
+[[nodiscard]] int tls_self_signed(const char *const *names, size_t nnames, int64_t now,
+                                  uint64_t serial, struct buf *cert, struct buf *key,
+                                  struct errmsg *em);
 
 struct tls_cert_names {
     char subject[256], issuer[256]; /* such as "CN=db1" */
@@ -131,9 +136,9 @@ struct tls_cert_names {
 
 #define TLS_GENERATED_SUFFIX ".self-signed.holdfast" /* of the name in a node's own certificate */
 /* Describes certificate number `index` (from 0) of a PEM text. False: there is no such one. */
-bool tls_cert_describe(const char *pem, size_t index, struct tls_cert_names *names);
+[[nodiscard]] bool tls_cert_describe(const char *pem, size_t index, struct tls_cert_names *names);
 /* Would a client that trusts the certificates `trusted` accept `pem`? 0, or E_TLS and the reason.
  */
-int tls_cert_verify(const char *pem, const char *trusted, struct errmsg *em);
+[[nodiscard]] int tls_cert_verify(const char *pem, const char *trusted, struct errmsg *em);
 
 #endif

@@ -28,7 +28,7 @@ constexpr int DAYS_BEFORE = 1;
 constexpr int DAYS_VALID = 3650;
 constexpr int NAME_MAX_LEN = 64;
 
-static bool add_extension(X509 *cert, int nid, const char *value)
+[[nodiscard]] static bool add_extension(X509 *cert, int nid, const char *value)
 {
     X509V3_CTX ctx;
     X509V3_set_ctx_nodb(&ctx);
@@ -46,7 +46,7 @@ static bool is_plain_name(const char *name)
     return name[0] && name[strspn(name, allowed)] == 0;
 }
 
-static bool add_names(X509 *cert, const char *const *names, size_t n)
+[[nodiscard]] static bool add_names(X509 *cert, const char *const *names, size_t n)
 {
     LOCAL_BUF(list, 64 * 1024);
     for (size_t i = 0; i < n; i++) {
@@ -58,7 +58,7 @@ static bool add_names(X509 *cert, const char *const *names, size_t n)
     return !list.err && add_extension(cert, NID_subject_alt_name, buf_cstr(&list));
 }
 
-static bool set_subject(X509 *cert, const char *name)
+[[nodiscard]] static bool set_subject(X509 *cert, const char *name)
 {
     X509_NAME *subject = X509_get_subject_name(cert);
     /* cutting is harmless: the certificate's alternative names contain the whole name */
@@ -68,8 +68,8 @@ static bool set_subject(X509 *cert, const char *name)
            X509_set_issuer_name(cert, subject) == 1;
 }
 
-static bool fill_certificate(X509 *cert, EVP_PKEY *pkey, const char *const *names, size_t n,
-                             int64_t now, uint64_t serial)
+[[nodiscard]] static bool fill_certificate(X509 *cert, EVP_PKEY *pkey, const char *const *names,
+                                           size_t n, int64_t now, uint64_t serial)
 {
     time_t from = (time_t)now;
     return X509_set_version(cert, X509_VERSION_3) == 1 &&

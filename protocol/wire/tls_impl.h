@@ -15,11 +15,11 @@ void tls_explain(X509_STORE_CTX *store, const char *name, char *text, size_t siz
 /* Appends the content of a memory BIO to `to`, and frees the BIO. `written` says whether the
  * content was written without an error. Returns false if it was not, if there is no content, or if
  * it does not fit. */
-bool bio_drain(BIO *bio, bool written, struct buf *to);
+[[nodiscard]] bool bio_drain(BIO *bio, bool written, struct buf *to);
 
 /* A BIO that reads `pem`, and the next certificate in it. NULL: there is none. */
-BIO *bio_of_text(const char *pem);
-X509 *bio_next_cert(BIO *bio);
+[[nodiscard]] BIO *bio_of_text(const char *pem);
+[[nodiscard]] X509 *bio_next_cert(BIO *bio);
 
 /* A passphrase callback for OpenSSL's functions that read keys; it never gives one. Without it,
  * OpenSSL would ask on the terminal if a text from a peer or a file claims to be encrypted. */

@@ -248,7 +248,7 @@ static void wire_give_packet(struct wire *w, struct packet *p, size_t n, size_t 
 }
 
 /* Returns 1 and the next packet in `in`, 0 if it is incomplete, or an error. */
-static int wire_find_packet(struct wire *w, struct packet *p, struct errmsg *em)
+[[nodiscard]] static int wire_find_packet(struct wire *w, struct packet *p, struct errmsg *em)
 {
     for (;;) {
         size_t header = w->joining ? w->from : w->at;
@@ -291,7 +291,7 @@ static int wire_find_packet(struct wire *w, struct packet *p, struct errmsg *em)
 
 /* Decompresses one more frame into `in`. Returns 1, 0 if there is no complete frame, or an
  * error. */
-static int wire_unpack_frame(struct wire *w, struct errmsg *em)
+[[nodiscard]] static int wire_unpack_frame(struct wire *w, struct errmsg *em)
 {
     size_t used = 0;
     uint8_t seq = 0;

@@ -51,12 +51,12 @@ void wire_set_max_packet(struct wire *w, size_t max_packet);
 
 /* Takes n bytes from the stream. Returns 0 or an error: E_TLS, E_TOOBIG, or E_CLOSED if the peer
  * ended TLS properly. */
-int wire_feed(struct wire *w, const void *data, size_t n, struct errmsg *em);
+[[nodiscard]] int wire_feed(struct wire *w, const void *data, size_t n, struct errmsg *em);
 
 /* Returns 1 and the next logical packet, which is valid until the next wire_next, wire_feed or
  * wire_start_tls. Returns 0 if more bytes are needed. E_TOOBIG: the packet is larger than
  * max_packet. E_MALFORMED: wrong sequence number, or a damaged frame. */
-int wire_next(struct wire *w, struct packet *p, struct errmsg *em);
+[[nodiscard]] int wire_next(struct wire *w, struct packet *p, struct errmsg *em);
 
 /* Instead of wire_next, on a wire without compression: takes all bytes that have arrived, with
  * their packet headers. They are valid as long as a packet would be. */
@@ -124,7 +124,7 @@ void wire_seq_check(struct wire *w, bool check);
 /* Starts TLS. The wire owns `tls` from now on, even if the call fails. Packets that were put before
  * are sent unencrypted. Bytes that were fed and not returned by wire_next yet are treated as TLS,
  * like everything that follows. The client's first TLS message is in wire_output at once. */
-int wire_start_tls(struct wire *w, struct tls *tls, struct errmsg *em);
+[[nodiscard]] int wire_start_tls(struct wire *w, struct tls *tls, struct errmsg *em);
 /* The TLS session of this connection, or NULL if it is not encrypted. */
 const struct tls *wire_tls(const struct wire *w);
 
@@ -133,6 +133,7 @@ const struct tls *wire_tls(const struct wire *w);
 /* Starts compression, after the OK packet of the login. Packets that were put before are sent
  * uncompressed. Bytes that were fed and not returned by wire_next yet are treated as frames, like
  * everything that follows. */
-int wire_start_compress(struct wire *w, const struct compress_choice *choice, struct errmsg *em);
+[[nodiscard]] int wire_start_compress(struct wire *w, const struct compress_choice *choice,
+                                      struct errmsg *em);
 
 #endif

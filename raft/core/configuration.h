@@ -14,7 +14,8 @@ constexpr int CONFIGURATION_ADDRESS = 336; /* max bytes of "host:port/incarnatio
 
 /* Adds a member. E_MALFORMED: id, role or address is invalid, or another member has the id or the
  * address, or there are too many. */
-int configuration_add(struct raft_configuration *to, uint64_t id, const char *address, int role);
+[[nodiscard]] int configuration_add(struct raft_configuration *to, uint64_t id, const char *address,
+                                    int role);
 
 void configuration_copy(struct raft_configuration *to, const struct raft_configuration *from);
 
@@ -26,7 +27,8 @@ void configuration_get(struct cur *c, struct raft_configuration *to, size_t role
 
 /* Reads the bytes of a CHANGE entry. E_MALFORMED: libraft cannot have written them, or there are no
  * members, or too many. */
-int configuration_decode(const void *data, size_t n, struct raft_configuration *configuration);
+[[nodiscard]] int configuration_decode(const void *data, size_t n,
+                                       struct raft_configuration *configuration);
 bool configuration_valid(const void *data, size_t n);
 
 /* NULL: there is no such member */

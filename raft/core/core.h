@@ -42,10 +42,10 @@ constexpr struct duration OFFER_TIME = MILLISECONDS(1000);
 struct core *core_new(void);
 void core_free(struct core *core);
 /* Call core_init before all functions that follow it. Error codes are libraft's. */
-int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm, uint64_t id,
-              const char *address);
-int core_bootstrap(struct core *core, const struct raft_configuration *configuration);
-int core_start(struct core *core);
+[[nodiscard]] int core_init(struct core *core, struct raft_io *io, struct raft_fsm *fsm,
+                            uint64_t id, const char *address);
+[[nodiscard]] int core_bootstrap(struct core *core, const struct raft_configuration *configuration);
+[[nodiscard]] int core_start(struct core *core);
 /* Only for raft_io's load, which core_start calls: this node is not to become the leader at once,
  * although the log names it as the only voter. */
 void core_start_as_follower(struct core *core);
@@ -93,11 +93,11 @@ void core_commit_change(struct core *core);
 
 /* Call these only on the leader. 0 means that the request was begun. Whether it succeeds is seen in
  * what is applied and in core_members, not by libraft's callbacks (docs/internals/raft.md). */
-int core_propose(struct core *core, struct raft_buffer *entry);
-int core_transfer(struct core *core, uint64_t to);
-int core_add(struct core *core, uint64_t id, const char *address);
-int core_assign(struct core *core, uint64_t id, int role);
-int core_remove(struct core *core, uint64_t id);
+[[nodiscard]] int core_propose(struct core *core, struct raft_buffer *entry);
+[[nodiscard]] int core_transfer(struct core *core, uint64_t to);
+[[nodiscard]] int core_add(struct core *core, uint64_t id, const char *address);
+[[nodiscard]] int core_assign(struct core *core, uint64_t id, int role);
+[[nodiscard]] int core_remove(struct core *core, uint64_t id);
 
 /* core_snapshot_after: libraft takes a snapshot once this many entries were applied since the last
  * one. It checks that at each tick, message and finished write. core_set_trailing: this many of the

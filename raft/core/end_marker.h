@@ -25,8 +25,10 @@ struct end_marker {
 /* A missing or damaged marker proves nothing, and is returned as all zeros. */
 struct end_marker end_marker_read(struct env *env, const char *dir);
 /* Replaces the file durably, and opens it for end_marker_write. */
-int end_marker_create(struct env *env, const char *dir, const struct end_marker *marker,
-                      struct env_file **file, struct errmsg *em);
-int end_marker_write(struct env_file *file, const struct end_marker *marker, struct errmsg *em);
+[[nodiscard]] int end_marker_create(struct env *env, const char *dir,
+                                    const struct end_marker *marker, struct env_file **file,
+                                    struct errmsg *em);
+[[nodiscard]] int end_marker_write(struct env_file *file, const struct end_marker *marker,
+                                   struct errmsg *em);
 
 #endif

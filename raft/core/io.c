@@ -548,7 +548,8 @@ static void rio_append_now(struct rio *rio, struct wal_record *records, size_t n
 
 /* Called before libraft is started. So the wal env has nothing to do, and this may write the log on
  * the loop env. */
-static int io_bootstrap(struct raft_io *io, const struct raft_configuration *configuration)
+[[nodiscard]] static int io_bootstrap(struct raft_io *io,
+                                      const struct raft_configuration *configuration)
 {
     struct rio *rio = rio_of(io);
     struct raft_buffer buf;

@@ -35,8 +35,8 @@ struct rio_handler {
 
 /* Reads the log, the vote and the snapshot in `dir`, which must exist. Call this at the start,
  * because it blocks. A damaged log is read as far as possible, and is not changed yet. */
-int rio_open(struct env *loop, const char *dir, const struct rio_handler *handler, void *owner,
-             struct rio **rio, struct errmsg *em);
+[[nodiscard]] int rio_open(struct env *loop, const char *dir, const struct rio_handler *handler,
+                           void *owner, struct rio **rio, struct errmsg *em);
 
 /* Between rio_open and rio_resume: the caller has evidence that the log was longer than it is. */
 void rio_note_loss(struct rio *rio, const char *evidence);
@@ -44,7 +44,7 @@ void rio_note_loss(struct rio *rio, const char *evidence);
 void rio_knew_leader(struct rio *rio, uint64_t term, uint64_t id);
 const char *rio_damage(const struct rio *rio); /* what was wrong at the start; NULL: nothing */
 /* Makes the log writable. If it has lost entries, a floor is stored first (floor.h). Blocks. */
-int rio_resume(struct rio *rio, struct errmsg *em);
+[[nodiscard]] int rio_resume(struct rio *rio, struct errmsg *em);
 
 struct raft_io *rio_raft_io(struct rio *rio);
 /* There is no entry, no snapshot and no vote yet, so the first entry of a new cluster may be
@@ -115,7 +115,7 @@ bool rio_install(struct rio *rio, struct raft_message *m, const struct install *
 
 /* The leader is gone: begins the election now instead of after a timeout. False: not possible now,
  * for example because entries are being written, this node leads, or it is about to end. */
-bool rio_start_election(struct rio *rio);
+[[nodiscard]] bool rio_start_election(struct rio *rio);
 /* How long the voters need for their answers now. A candidate does not give up earlier. */
 void rio_set_vote_time(struct rio *rio, struct duration duration);
 /* From now on this node considers vote requests although it had a leader, until it hears from a
@@ -159,7 +159,7 @@ void rio_limit_held(struct rio *rio);
 
 /* Opens the file that remembers how far the other members' logs reach (raft/core/known_logs.h).
  * rio_known_logs returns NULL before this call. */
-int rio_remember(struct rio *rio, struct errmsg *em);
+[[nodiscard]] int rio_remember(struct rio *rio, struct errmsg *em);
 struct known_logs *rio_known_logs(const struct rio *rio);
 
 /* Call it after raft_close's callback, or if raft was never started. Ends all envs of raft_io and

@@ -199,7 +199,7 @@ void rio_finish_close(struct rio *rio);
 void rio_written(struct rio *rio);
 
 /* io_open.c */
-int rio_read_files(struct rio *rio, struct errmsg *em);
+[[nodiscard]] int rio_read_files(struct rio *rio, struct errmsg *em);
 struct end_marker rio_marker(const struct rio *rio);
 /* On the wal env: writes the marker, with the log's last write in it. */
 void rio_mark_end(struct rio *rio, struct end_marker marker);
@@ -218,7 +218,8 @@ void rio_scrub_snapshot_stored(struct rio *rio, bool leaves_damage);
 
 /* io_vote.c */
 void rio_set_floor(struct rio *rio, struct floor floor);
-int rio_write_ballot(struct rio *rio, struct ballot ballot, struct errmsg *em); /* blocks */
+/* blocks */
+[[nodiscard]] int rio_write_ballot(struct rio *rio, struct ballot ballot, struct errmsg *em);
 int rio_set_term(struct raft_io *io, raft_term term);
 int rio_set_vote(struct raft_io *io, raft_id id);
 /* Blocks, so call it only before libraft is started. */

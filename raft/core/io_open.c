@@ -18,7 +18,7 @@
 
 /* ---- reading ---- */
 
-static int rio_read_snapshot(struct rio *rio, struct errmsg *em)
+[[nodiscard]] static int rio_read_snapshot(struct rio *rio, struct errmsg *em)
 {
     struct snapshot copy;
     struct errmsg why, copy_why;
@@ -57,7 +57,7 @@ static bool rio_continues_snapshot(const struct rio *rio, const struct wal_found
                                     found->records[covered - first].term == rio->snapshot.term);
 }
 
-static int rio_read_log(struct rio *rio, struct errmsg *em)
+[[nodiscard]] static int rio_read_log(struct rio *rio, struct errmsg *em)
 {
     struct wal_damage damage;
     struct wal_found *found = &rio->found;
@@ -139,7 +139,7 @@ void rio_note_loss(struct rio *rio, const char *evidence)
 
 /* ---- making the log writable ---- */
 
-static int rio_repair_log(struct rio *rio, struct errmsg *em)
+[[nodiscard]] static int rio_repair_log(struct rio *rio, struct errmsg *em)
 {
     struct ballot ballot = rio->ballot;
     struct wal_found *kept = &rio->found;
@@ -167,7 +167,7 @@ static int rio_repair_log(struct rio *rio, struct errmsg *em)
     return rv ? rv : wal_rewrite(rio->wal, kept, em);
 }
 
-static int rio_resume_log(struct rio *rio, struct errmsg *em)
+[[nodiscard]] static int rio_resume_log(struct rio *rio, struct errmsg *em)
 {
     int rv = wal_resume(rio->wal, em);
     if (!rv && rio->has_snapshot && !rio->found.first) {

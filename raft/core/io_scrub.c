@@ -40,7 +40,7 @@ static void rio_scrub_condemn(struct env_msg *msg)
     env_post_run(rio->loop, msg, rio_scrub_done);
 }
 
-static int rio_check_snapshot(struct rio *rio, const char *name)
+[[nodiscard]] static int rio_check_snapshot(struct rio *rio, const char *name)
 {
     struct snapshot snapshot;
     int rv = snapshot_read(rio->spare_env, rio->dir, name, &snapshot, &rio->scrub.em);

@@ -67,7 +67,7 @@ static uint8_t *known_logs_encode(const struct known_logs *m)
 
 /* Decodes one of the two copies of the data in the file. True: the copy is valid. Its rows are
  * taken unless a newer copy was read before. */
-static bool known_logs_decode(struct known_logs *m, const uint8_t *block, size_t size)
+[[nodiscard]] static bool known_logs_decode(struct known_logs *m, const uint8_t *block, size_t size)
 {
     struct known_log rows[KNOWN_LOGS_MAX];
     struct cur c = cur_of(block, size);
@@ -97,7 +97,8 @@ static bool known_logs_decode(struct known_logs *m, const uint8_t *block, size_t
 
 /* ---- open and close ---- */
 
-static int known_logs_read_slots(struct known_logs *m, const char *path, struct errmsg *em)
+[[nodiscard]] static int known_logs_read_slots(struct known_logs *m, const char *path,
+                                               struct errmsg *em)
 {
     uint8_t *block = aligned_alloc(ENV_BLOCK, ENV_BLOCK);
     unsigned good = 0;
@@ -120,8 +121,8 @@ static int known_logs_read_slots(struct known_logs *m, const char *path, struct 
 
 /* Writes the file under another name first, so that a file with the final name always has a valid
  * copy of the data. */
-static int known_logs_create(struct known_logs *m, const char *dir, const char *path,
-                             struct errmsg *em)
+[[nodiscard]] static int known_logs_create(struct known_logs *m, const char *dir, const char *path,
+                                           struct errmsg *em)
 {
     char tmp[PATH_BYTES];
     uint8_t *block = nullptr;

@@ -25,8 +25,8 @@ struct known_logs;
 
 /* Reads the file, or creates it. A damaged file, or one of a newer version, is logged and counts as
  * empty. */
-int known_logs_open(struct env *loop, const char *dir, struct env *writer,
-                    struct known_logs **known, struct errmsg *em);
+[[nodiscard]] int known_logs_open(struct env *loop, const char *dir, struct env *writer,
+                                  struct known_logs **known, struct errmsg *em);
 /* Call this when the writer env has ended. NULL is fine. */
 void known_logs_close(struct known_logs *known);
 

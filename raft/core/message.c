@@ -358,7 +358,7 @@ static size_t message_check_entries(struct cur c, uint32_t n, uint64_t max_term)
     return cur_done(&c) ? bytes : 0;
 }
 
-static int message_get_entries(struct cur *c, struct raft_append_entries *a)
+[[nodiscard]] static int message_get_entries(struct cur *c, struct raft_append_entries *a)
 {
     uint32_t n = cur_u32(c);
     if (!n) {

@@ -144,8 +144,8 @@ void message_end(struct buf *b, size_t begin);
 
 /* Reads the next frame in n bytes. 1: it is complete; *kind and *body are set, and the frame takes
  * *used bytes. 0: more bytes are needed. E_MALFORMED, E_VERSION, E_TOOBIG. */
-int message_next(const uint8_t *data, size_t n, enum message_kind *kind, struct cur *body,
-                 size_t *used, struct errmsg *em);
+[[nodiscard]] int message_next(const uint8_t *data, size_t n, enum message_kind *kind,
+                               struct cur *body, size_t *used, struct errmsg *em);
 
 /* The term of the append of which these are the first n bytes. 0: it is another message, or too
  * little has come. Its checksum cannot be compared yet, so use this only as a sign of life. */
@@ -154,9 +154,9 @@ uint64_t message_peek_append_term(const uint8_t *data, size_t n);
 /* ---- hello ---- */
 /* Appends a whole frame, HELLO or WELCOME. */
 void message_hello_put(struct buf *b, enum message_kind kind, const struct message_hello *h);
-int message_hello_get(struct cur *body, struct message_hello *h);
+[[nodiscard]] int message_hello_get(struct cur *body, struct message_hello *h);
 void message_refusal_put(struct buf *b, const struct message_refusal *r);
-int message_refusal_get(struct cur *body, struct message_refusal *r);
+[[nodiscard]] int message_refusal_get(struct cur *body, struct message_refusal *r);
 
 /* ---- joining (raft/peers/join.h) ---- */
 
@@ -198,9 +198,9 @@ struct message_join_answer {
 void message_join_put(struct buf *b, const struct message_join *j); /* appends a whole frame */
 /* Reads a request to join. E_MALFORMED: it cannot be read, or the node's id is 0, or the random
  * number that identifies its data directory (INCARNATION_RANDOM) is 0. */
-int message_join_get(struct cur *body, struct message_join *j);
+[[nodiscard]] int message_join_get(struct cur *body, struct message_join *j);
 void message_join_answer_put(struct buf *b, const struct message_join_answer *a);
-int message_join_answer_get(struct cur *body, struct message_join_answer *a);
+[[nodiscard]] int message_join_answer_get(struct cur *body, struct message_join_answer *a);
 
 /* ---- libraft's messages ---- */
 
@@ -210,7 +210,8 @@ unsigned message_entries_fit(const struct raft_entry *entries, unsigned n);
 /* Appends a message of libraft as a frame. Of an append it takes only the first `n_entries`
  * entries. INSTALL_SNAPSHOT becomes a MESSAGE_OFFER, which does not contain the manifest. False: we
  * send no messages of this type. */
-bool message_raft_put(struct buf *b, const struct raft_message *m, unsigned n_entries);
+[[nodiscard]] bool message_raft_put(struct buf *b, const struct raft_message *m,
+                                    unsigned n_entries);
 /* Like message_raft_put for an append, but a large last entry is not copied into the buffer.
  * Returns the bytes that the caller has to send after the buffer; they may be none. */
 struct span message_append_put(struct buf *b, const struct raft_message *m, unsigned n_entries);
@@ -218,13 +219,14 @@ struct span message_append_put(struct buf *b, const struct raft_message *m, unsi
 /* Reads a message for libraft. Fills in everything except server_id and server_address. One block
  * from raft_malloc has the bytes of all entries. libraft frees that block if it gets the message;
  * otherwise call message_raft_free. E_MALFORMED. */
-int message_raft_get(enum message_kind kind, struct cur *body, struct raft_message *m);
+[[nodiscard]] int message_raft_get(enum message_kind kind, struct cur *body,
+                                   struct raft_message *m);
 
 /* ---- snapshots, and the files that they name ---- */
 
 /* Reads a leader's offer of a snapshot into libraft's form. data.base is NULL, data.len is the
  * manifest's size, and *sum its CRC32C. Close the configuration with raft_configuration_close. */
-int message_offer_get(struct cur *body, struct raft_message *m, uint32_t *sum);
+[[nodiscard]] int message_offer_get(struct cur *body, struct raft_message *m, uint32_t *sum);
 
 struct message_fetch {
     uint64_t ticket;
@@ -249,14 +251,14 @@ struct message_piece {
 };
 
 void message_fetch_put(struct buf *b, const struct message_fetch *f); /* appends a whole frame */
-int message_fetch_get(struct cur *body, struct message_fetch *f);
+[[nodiscard]] int message_fetch_get(struct cur *body, struct message_fetch *f);
 /* Writes a MESSAGE_PIECE (bytes of a file, for another member) into the empty buffer `b` in two
  * steps, so that the bytes can be read directly into the buffer. message_piece_room returns the
  * room for n bytes (NULL: there is none). message_piece_filled then says how many were read. */
 uint8_t *message_piece_room(struct buf *b, uint64_t ticket, size_t n);
 void message_piece_filled(struct buf *b, size_t n);
 void message_piece_put(struct buf *b, const struct message_piece *p);
-int message_piece_get(struct cur *body, struct message_piece *p);
+[[nodiscard]] int message_piece_get(struct cur *body, struct message_piece *p);
 void message_raft_free(struct raft_message *m);
 
 #endif

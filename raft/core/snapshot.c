@@ -51,7 +51,7 @@ int snapshot_write(struct env *env, const char *dir, const char *name, const str
     return rv;
 }
 
-static bool snapshot_read_fields(struct cur *c, struct snapshot *s)
+[[nodiscard]] static bool snapshot_read_fields(struct cur *c, struct snapshot *s)
 {
     fields_get(c, s, FIELDS(snapshot_fields));
     configuration_get(c, &s->members, 4);
@@ -62,7 +62,8 @@ static bool snapshot_read_fields(struct cur *c, struct snapshot *s)
     return cur_done(c) && !s->data.err;
 }
 
-static int snapshot_load(struct env *env, const char *path, struct buf *b, struct errmsg *em)
+[[nodiscard]] static int snapshot_load(struct env *env, const char *path, struct buf *b,
+                                       struct errmsg *em)
 {
     alignas(ENV_BLOCK) uint8_t chunk[16 * ENV_BLOCK];
     size_t got = sizeof chunk;

@@ -27,10 +27,10 @@ struct snapshot {
 #define SNAPSHOT_COPY_FILE "snapshot-copy"
 
 void snapshot_free(struct snapshot *s);
-int snapshot_write(struct env *env, const char *dir, const char *name, const struct snapshot *s,
-                   struct errmsg *em);
+[[nodiscard]] int snapshot_write(struct env *env, const char *dir, const char *name,
+                                 const struct snapshot *s, struct errmsg *em);
 /* Returns E_NOTFOUND if `dir` has no snapshot. */
-int snapshot_read(struct env *env, const char *dir, const char *name, struct snapshot *s,
-                  struct errmsg *em);
+[[nodiscard]] int snapshot_read(struct env *env, const char *dir, const char *name,
+                                struct snapshot *s, struct errmsg *em);
 
 #endif

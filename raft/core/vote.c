@@ -41,7 +41,7 @@ static const struct field floor_fields[] = {F(u64, term), F(u64, leader), F(u64,
                                             F(u64, end.index), F(flag, members_lost)};
 #undef F
 
-static int vote_write_slots(struct vote *vote, uint64_t first, struct errmsg *em)
+[[nodiscard]] static int vote_write_slots(struct vote *vote, uint64_t first, struct errmsg *em)
 {
     vote->number++;
     memset(vote->block, 0, ENV_BLOCK);
@@ -69,7 +69,8 @@ static int vote_write_slots(struct vote *vote, uint64_t first, struct errmsg *em
 
 /* Reads one of the file's two copies of term and vote (a slot). Takes its values unless a newer
  * copy was read before. E_CORRUPT, E_VERSION. */
-static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uint64_t *number)
+[[nodiscard]] static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n,
+                                        uint64_t *number)
 {
     struct cur c = cur_of(block, n);
     uint64_t magic = cur_u64(&c);
@@ -100,7 +101,8 @@ static int vote_read_slot(struct vote *vote, const uint8_t *block, size_t n, uin
     return 0;
 }
 
-static int vote_read_slots(struct env *env, struct vote *vote, const char *path, struct errmsg *em)
+[[nodiscard]] static int vote_read_slots(struct env *env, struct vote *vote, const char *path,
+                                         struct errmsg *em)
 {
     int good = 0;
     uint64_t number[SLOTS], newest = 0;
@@ -141,7 +143,8 @@ static int vote_read_slots(struct env *env, struct vote *vote, const char *path,
 
 /* Writes the file under another name first, so that a file with the final name always has a valid
  * term and vote. */
-static int vote_create(struct env *env, const char *dir, struct vote *vote, struct errmsg *em)
+[[nodiscard]] static int vote_create(struct env *env, const char *dir, struct vote *vote,
+                                     struct errmsg *em)
 {
     char tmp[PATH_BYTES], path[PATH_BYTES];
     snprintf(tmp, sizeof tmp, "%s/vote.tmp", dir);

@@ -14,7 +14,8 @@
 
 struct vote;
 
-int vote_open(struct env *env, const char *dir, struct vote **vote, struct errmsg *em);
+[[nodiscard]] int vote_open(struct env *env, const char *dir, struct vote **vote,
+                            struct errmsg *em);
 void vote_close(struct vote *vote);
 uint64_t vote_term(const struct vote *vote);
 /* id of the node that got our vote in this term; 0: we have not voted */
@@ -22,6 +23,6 @@ uint64_t vote_for(const struct vote *vote);
 struct floor vote_floor(const struct vote *vote);
 
 void vote_set_floor(struct vote *vote, struct floor floor); /* the next vote_store writes it */
-int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em);
+[[nodiscard]] int vote_store(struct vote *vote, uint64_t term, uint64_t id, struct errmsg *em);
 
 #endif

@@ -54,6 +54,6 @@ void workaround_send(struct workaround *g, struct raft_message *m);
 /* On the leader, another member's answer to an append is held while that member has more on its
  * disk than this node. Fills in a held answer that may be given to libraft now; false: there is
  * none. m->server_address is valid until the next call. */
-bool workaround_release(struct workaround *g, struct raft_message *m);
+[[nodiscard]] bool workaround_release(struct workaround *g, struct raft_message *m);
 
 #endif

@@ -375,7 +375,7 @@ static bool fetch_rate_allows(struct fetch *f, uint32_t n)
     return true;
 }
 
-static bool fetch_send_request(struct fetch *f, struct piece_request *s)
+[[nodiscard]] static bool fetch_send_request(struct fetch *f, struct piece_request *s)
 {
     struct message_fetch q = {.ticket = ++f->ticket, .offset = s->offset, .n = s->n};
     LOCAL_BUF(b, MESSAGE_HEAD + 1024);

@@ -54,8 +54,8 @@ struct fetch_progress {
     uint32_t seconds_left; /* see fetch_trend_seconds_left */
 };
 
-struct fetch *fetch_open(struct env *loop, const char *data_dir,
-                         const struct fetch_handler *handler, void *owner);
+[[nodiscard]] struct fetch *fetch_open(struct env *loop, const char *data_dir,
+                                       const struct fetch_handler *handler, void *owner);
 void fetch_close(struct fetch *fetch);
 
 /* A leader offers a snapshot. Takes the message's configuration. `sum`: the checksum of the

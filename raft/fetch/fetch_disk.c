@@ -97,7 +97,7 @@ static void fetch_disk_close_file(struct fetch_disk *d)
 }
 
 /* Adds the open file's bytes from d->at to `end`, as far as it has them, to the checksum. */
-static int fetch_disk_sum_up(struct fetch_disk *d, uint64_t end)
+[[nodiscard]] static int fetch_disk_sum_up(struct fetch_disk *d, uint64_t end)
 {
     d->block = d->block ? d->block : mem_array(BLOCK, 1);
     while (d->at < end && !atomic_load(&d->stop)) {

@@ -43,8 +43,8 @@ static bool is_only_voter_at_source(const struct cluster *c, uint64_t id)
     return is_only;
 }
 
-static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *what,
-                             struct errmsg *em)
+[[nodiscard]] static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *what,
+                                           struct errmsg *em)
 {
     size_t up, voters;
     if (!another_voter_stays(c, id)) {
@@ -73,8 +73,8 @@ static int plan_check_quorum(const struct cluster *c, uint64_t id, const char *w
         id, what, up, voters);
 }
 
-static int plan_check_address(const struct cluster *c, const struct entry_member *wish,
-                              struct errmsg *em)
+[[nodiscard]] static int plan_check_address(const struct cluster *c,
+                                            const struct entry_member *wish, struct errmsg *em)
 {
     const struct state_members *plans = &c->state->members;
     struct formation_member m;
@@ -93,7 +93,7 @@ static int plan_check_address(const struct cluster *c, const struct entry_member
     return 0;
 }
 
-static int plan_unknown_id(const struct cluster *c, uint64_t id, struct errmsg *em)
+[[nodiscard]] static int plan_unknown_id(const struct cluster *c, uint64_t id, struct errmsg *em)
 {
     if (state_members_retired(&c->state->members, id)) {
         return err_set(em, E_NOTFOUND, "node %" PRIu64 " was removed; its id is never used again",
@@ -122,8 +122,8 @@ static size_t count_members_and_newcomers(const struct cluster *c)
     return n;
 }
 
-static int plan_check_add(const struct cluster *c, const struct entry_member *wish,
-                          struct errmsg *em)
+[[nodiscard]] static int plan_check_add(const struct cluster *c, const struct entry_member *wish,
+                                        struct errmsg *em)
 {
     if (cluster_server(c, wish->id)) {
         return err_set(
@@ -144,8 +144,8 @@ static int plan_check_add(const struct cluster *c, const struct entry_member *wi
     return plan_check_address(c, wish, em);
 }
 
-static int plan_check_leave(const struct cluster *c, const struct entry_member *wish,
-                            struct errmsg *em)
+[[nodiscard]] static int plan_check_leave(const struct cluster *c, const struct entry_member *wish,
+                                          struct errmsg *em)
 {
     const struct raft_server *s = cluster_server(c, wish->id);
     const char *what = wish->fresh                    ? "replaced"
@@ -164,8 +164,8 @@ static int plan_check_leave(const struct cluster *c, const struct entry_member *
     return rv;
 }
 
-static int plan_check_promote(const struct cluster *c, const struct entry_member *wish,
-                              struct errmsg *em)
+[[nodiscard]] static int plan_check_promote(const struct cluster *c,
+                                            const struct entry_member *wish, struct errmsg *em)
 {
     const struct raft_server *s = cluster_server(c, wish->id);
     if (!s) {

@@ -47,7 +47,7 @@ static void formation_put_state(struct buf *b, const struct formation *f,
     message_members_put(b, f->members, f->n);
 }
 
-static int formation_get_state(struct cur *c, struct formation *f)
+[[nodiscard]] static int formation_get_state(struct cur *c, struct formation *f)
 {
     uint8_t phase = cur_u8(c);
     fields_get(c, f, FIELDS(state_fields));
@@ -91,8 +91,8 @@ static void formation_store(struct formation *f)
     }
 }
 
-static int formation_parse_file(const char *path, const struct buf *b, struct formation *f,
-                                struct errmsg *em)
+[[nodiscard]] static int formation_parse_file(const char *path, const struct buf *b,
+                                              struct formation *f, struct errmsg *em)
 {
     struct cur c = cur_of(b->data, b->len);
     uint64_t magic = cur_u64(&c);

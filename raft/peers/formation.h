@@ -76,9 +76,9 @@ struct formation {
 /* Reads the file dir/cluster, or stores a new one (EMPTY). While the phase is EMPTY, the members
  * are those of `initial`, later those of the file. An empty node without a list (n = 0) is JOINING.
  * `incarnation`: a random number that tells this data directory from the node's earlier ones. */
-int formation_open(struct env *loop, const char *dir, uint64_t self, uint64_t incarnation,
-                   const struct formation_member *initial, size_t n, struct formation *f,
-                   struct errmsg *em);
+[[nodiscard]] int formation_open(struct env *loop, const char *dir, uint64_t self,
+                                 uint64_t incarnation, const struct formation_member *initial,
+                                 size_t n, struct formation *f, struct errmsg *em);
 void formation_sort(struct formation_member *members, size_t n); /* by id */
 /* NULL: no member has this id. */
 struct formation_member *formation_find(const struct formation_member *members, size_t n,
@@ -91,7 +91,8 @@ void formation_put(const struct formation *f, struct buf *b);
 /* Takes a member's formation message. Returns 0; E_MALFORMED; E_INVALID: the member has another
  * initial_cluster (em); E_EXISTS: the cluster is formed already, without this data directory (em).
  * Call formation_step afterwards. */
-int formation_heard(struct formation *f, uint64_t from, struct cur *body, struct errmsg *em);
+[[nodiscard]] int formation_heard(struct formation *f, uint64_t from, struct cur *body,
+                                  struct errmsg *em);
 
 /* Does the message say that its sender has finished the formation? */
 bool formation_says_formed(struct cur body);
@@ -130,12 +131,12 @@ void formation_removed(struct formation *f, const char *why);
  * because no better copy may be left. */
 void formation_bar(const struct formation *f, const char *why);
 /* E_INVALID, with the stored reason: the node must not start. */
-int formation_check_bar(const struct formation *f, struct errmsg *em);
-int formation_lift_bar(const struct formation *f, struct errmsg *em);
+[[nodiscard]] int formation_check_bar(const struct formation *f, struct errmsg *em);
+[[nodiscard]] int formation_lift_bar(const struct formation *f, struct errmsg *em);
 
 /* Converts between a member and the address that libraft has for it: "host:port/incarnation". */
 void formation_address(const struct formation_member *m, char *text, size_t size);
 /* Reads such an address into *m, and leaves m->id unchanged. E_INVALID: the text is malformed. */
-int formation_address_parse(const char *text, struct formation_member *m);
+[[nodiscard]] int formation_address_parse(const char *text, struct formation_member *m);
 
 #endif

@@ -31,8 +31,8 @@ typedef void join_answered(void *owner, struct message_join_answer *answer);
 
 struct join *join_open(const struct join_options *options, join_answered *answered, void *owner);
 /* Adds an address to a list of at most `max`. False: it is there already, or there is no room. */
-bool join_add_address(char (*list)[MESSAGE_ADDRESS_SIZE], size_t *n, size_t max,
-                      const char *address);
+[[nodiscard]] bool join_add_address(char (*list)[MESSAGE_ADDRESS_SIZE], size_t *n, size_t max,
+                                    const char *address);
 void join_also(struct join *join, const char *address); /* adds one more member that can be asked */
 /* NULL is fine. You may call this from `answered`, but not from a callback of the connection that
  * `join` has opened. */

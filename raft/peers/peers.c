@@ -262,7 +262,7 @@ static void conn_send_wire(struct conn *c)
 }
 
 /* Appends frames to the connection's output buffer, encrypted if it uses TLS. It sends nothing. */
-static bool conn_put(struct conn *c, struct buf *head, struct span rest)
+[[nodiscard]] static bool conn_put(struct conn *c, struct buf *head, struct span rest)
 {
     struct errmsg em;
     if (head->err) {
@@ -285,7 +285,7 @@ static bool conn_put(struct conn *c, struct buf *head, struct span rest)
     return !rv;
 }
 
-static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
+[[nodiscard]] static bool conn_write_parts(struct conn *c, struct buf *head, struct span rest)
 {
     bool is_put = conn_put(c, head, rest);
     conn_send_wire(c);
@@ -487,7 +487,7 @@ static void conn_take_frames(struct conn *c)
 
 /* A token has 128 random bits, so the throttle is only a second line of defence. The handshake
  * checks the token after this function has returned its key. */
-static bool conn_find_token(void *arg, const char *id, uint8_t key[TLS_PSK_BYTES])
+[[nodiscard]] static bool conn_find_token(void *arg, const char *id, uint8_t key[TLS_PSK_BYTES])
 {
     struct conn *c = arg;
     struct peers *p = c->peers;

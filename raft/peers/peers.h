@@ -56,9 +56,9 @@ struct peers_tls {
 /* New connections use these contexts. `reconnects`: the present ones are ended. */
 void peers_use_tls(struct peers *p, const struct peers_tls *tls, bool reconnects);
 
-int peers_open(struct env *loop, const struct env_addr *listen, const struct peers_tls *tls,
-               const struct peers_handler *handler, void *owner, struct peers **peers,
-               struct errmsg *em);
+[[nodiscard]] int peers_open(struct env *loop, const struct env_addr *listen,
+                             const struct peers_tls *tls, const struct peers_handler *handler,
+                             void *owner, struct peers **peers, struct errmsg *em);
 /* closed() is never called inside the call. */
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg);
 
@@ -74,10 +74,11 @@ bool peers_up(const struct peers *peers, uint64_t id);
 /* Bytes in flight to this peer; PEERS_PENDING_MAX if its connection is not up. */
 size_t peers_pending(const struct peers *peers, uint64_t id);
 /* Sends the frames to a peer, and takes the buffer's content. False: the frames were dropped. */
-bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
+[[nodiscard]] bool peers_send(struct peers *peers, uint64_t id, struct buf *frames);
 /* The same for a frame that continues with `rest`. With TLS, these bytes are encrypted where they
  * are, without a copy. */
-bool peers_send_parts(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
+[[nodiscard]] bool peers_send_parts(struct peers *peers, uint64_t id, struct buf *head,
+                                    struct span rest);
 /* Buffers a frame for a peer. It is sent together with the next frame, or by peers_flush. */
 void peers_hold(struct peers *peers, uint64_t id, struct buf *head, struct span rest);
 void peers_flush(struct peers *peers, uint64_t id);

@@ -16,7 +16,8 @@
 
 #include <inttypes.h>
 
-static int start_read_state(const struct cluster *c, struct state **state, struct errmsg *em)
+[[nodiscard]] static int start_read_state(const struct cluster *c, struct state **state,
+                                          struct errmsg *em)
 {
     const struct snapshot *s = rio_snapshot(c->rio);
     if (!s) {
@@ -34,7 +35,7 @@ static int start_read_state(const struct cluster *c, struct state **state, struc
 
 /* Applies the entries after the snapshot, committed or not, and notes who has proposed them. False:
  * an entry is malformed, which is reported when libraft applies it. */
-static bool start_replay(struct cluster *c, struct state *state)
+[[nodiscard]] static bool start_replay(struct cluster *c, struct state *state)
 {
     const struct wal_found *found = rio_found(c->rio);
     for (size_t i = 0; i < found->n; i++) {
@@ -57,7 +58,8 @@ static bool start_replay(struct cluster *c, struct state *state)
     return true;
 }
 
-static int start_compare_checkpoint(struct cluster *c, const char *data_dir, struct errmsg *em)
+[[nodiscard]] static int start_compare_checkpoint(struct cluster *c, const char *data_dir,
+                                                  struct errmsg *em)
 {
     struct checkpoint cp;
     struct errmsg why;
@@ -82,8 +84,8 @@ static int start_compare_checkpoint(struct cluster *c, const char *data_dir, str
 }
 
 /* `state` is that of the snapshot, and is used up. */
-static int start_compare_binlog(struct cluster *c, const char *data_dir, struct state *state,
-                                struct errmsg *em)
+[[nodiscard]] static int start_compare_binlog(struct cluster *c, const char *data_dir,
+                                              struct state *state, struct errmsg *em)
 {
     struct binlog_end from = state_end(state), end;
     int rv = salvage_save(c->loop, data_dir, &from, &end, em);
@@ -103,8 +105,8 @@ static int start_compare_binlog(struct cluster *c, const char *data_dir, struct 
     return rv;
 }
 
-static int start_with_snapshot(struct cluster *c, const char *data_dir, struct state *state,
-                               struct errmsg *em)
+[[nodiscard]] static int start_with_snapshot(struct cluster *c, const char *data_dir,
+                                             struct state *state, struct errmsg *em)
 {
     struct install files = {.index = rio_snapshot_index(c->rio),
                             .boundary = state->boundary,

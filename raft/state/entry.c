@@ -274,7 +274,8 @@ void entry_events_free(struct entry_events *e)
 
 /* Unpacks the events. An impossible size is refused before memory is allocated for it. Bytes that
  * do not unpack to exactly `raw` bytes are refused, too. */
-static int entry_unpack(struct entry_events *e, uint32_t raw, const uint8_t *packed, size_t n)
+[[nodiscard]] static int entry_unpack(struct entry_events *e, uint32_t raw, const uint8_t *packed,
+                                      size_t n)
 {
     if (raw > ENTRY_MAX || n > ENTRY_MAX || raw > n * LZ4_RATIO_MAX) {
         return E_TOOBIG;

@@ -119,8 +119,8 @@ struct source_settings {
 /* The password is encrypted before it enters an entry, if this node has a key. It is decrypted when
  * a connection to the source is opened. */
 /* E_DENIED: the password was encrypted with another key. */
-int source_password(const struct source_settings *s, const struct seal_key *key,
-                    char password[SOURCE_PASSWORD_SIZE], struct errmsg *em);
+[[nodiscard]] int source_password(const struct source_settings *s, const struct seal_key *key,
+                                  char password[SOURCE_PASSWORD_SIZE], struct errmsg *em);
 
 constexpr int ROLE_REPLICA = 1;
 constexpr int ROLE_MONITOR = 2;
@@ -329,7 +329,7 @@ constexpr int ENTRY_PACK_LEAST = 512; /* entries with fewer bytes of events are 
 
 /* Makes a copy of a complete EVENTS entry with compressed events, in the empty buffer `packed`.
  * False: it is another kind of entry, or less than an eighth would be saved. */
-bool entry_pack(const struct buf *entry, struct buf *packed);
+[[nodiscard]] bool entry_pack(const struct buf *entry, struct buf *packed);
 /* Do both entries have the same node, term and sequence number? */
 bool entry_is_same_proposal(const void *data, size_t n, const struct buf *other);
 void entry_events_free(struct entry_events *e);
@@ -343,20 +343,21 @@ void entry_txn_put(struct buf *txns, struct store_txn *last, const struct store_
 bool entry_txn_next(struct cur *txns, struct store_txn *last);
 
 /* ---- reading: E_MALFORMED, E_VERSION ---- */
-int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *body);
-int entry_read_file(struct cur *body, struct entry_file *f); /* f->before belongs to the caller */
+[[nodiscard]] int entry_read(const void *data, size_t n, struct entry_head *head, struct cur *body);
+/* f->before belongs to the caller */
+[[nodiscard]] int entry_read_file(struct cur *body, struct entry_file *f);
 /* Can also return E_TOOBIG or E_CORRUPT, if the compressed events are invalid. */
-int entry_read_events(struct cur *body, struct entry_events *e);
-int entry_read_source(struct cur *body, struct source_settings *s);
+[[nodiscard]] int entry_read_events(struct cur *body, struct entry_events *e);
+[[nodiscard]] int entry_read_source(struct cur *body, struct source_settings *s);
 /* Reads the next account. More follow while bytes are left. */
-int entry_read_user(struct cur *body, struct entry_user *u);
-int entry_read_setting(struct cur *body, struct entry_setting *s);
-int entry_read_alarm(struct cur *body, struct entry_alarm *a);
-int entry_read_purge(struct cur *body, struct entry_purge *p);
-int entry_read_reset(struct cur *body, struct entry_reset *r);
+[[nodiscard]] int entry_read_user(struct cur *body, struct entry_user *u);
+[[nodiscard]] int entry_read_setting(struct cur *body, struct entry_setting *s);
+[[nodiscard]] int entry_read_alarm(struct cur *body, struct entry_alarm *a);
+[[nodiscard]] int entry_read_purge(struct cur *body, struct entry_purge *p);
+[[nodiscard]] int entry_read_reset(struct cur *body, struct entry_reset *r);
 /* The caller frees *gtids, also after an error. It may be NULL. */
-int entry_read_imported(struct cur *body, uint64_t *era, struct gtid_set **gtids);
-int entry_read_member(struct cur *body, struct entry_member *m);
+[[nodiscard]] int entry_read_imported(struct cur *body, uint64_t *era, struct gtid_set **gtids);
+[[nodiscard]] int entry_read_member(struct cur *body, struct entry_member *m);
 
 /* Fields that the manifest in a snapshot has in common with the entries. */
 void entry_source_put(struct buf *b, const struct source_settings *s);
@@ -368,6 +369,6 @@ void entry_alarm_get(struct cur *c, struct alarm *a);
 void entry_origin_put(struct buf *b, const struct entry_origin *o);
 void entry_origin_get(struct cur *c, struct entry_origin *o);
 void entry_set_put(struct buf *b, const struct gtid_set *set); /* NULL is fine */
-int entry_set_get(struct cur *c, struct gtid_set **set);
+[[nodiscard]] int entry_set_get(struct cur *c, struct gtid_set **set);
 
 #endif

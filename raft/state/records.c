@@ -218,7 +218,7 @@ static void record_put(struct buf *b, const struct record *record)
 }
 
 /* E_VERSION: this program does not know the kind. Malformed fields make the cursor bad. */
-static int record_get_fields(struct cur *c, uint8_t kind, struct record *record)
+[[nodiscard]] static int record_get_fields(struct cur *c, uint8_t kind, struct record *record)
 {
     if (kind >= RECORD_KIND_COUNT) {
         return E_VERSION;

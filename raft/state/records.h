@@ -354,7 +354,7 @@ void records_free(struct records *records);
 
 void entry_put_record(struct buf *b, const struct record *record);
 /* E_MALFORMED, E_VERSION */
-int entry_read_record(struct cur *body, struct record *record);
+[[nodiscard]] int entry_read_record(struct cur *body, struct record *record);
 
 /* Events for a server, with the new values of its other fields. `server.status` is ignored. */
 struct entry_server {
@@ -362,11 +362,11 @@ struct entry_server {
     struct record_server server;
 };
 void entry_put_server(struct buf *b, const struct entry_server *e);
-int entry_read_server(struct cur *body, struct entry_server *e);
+[[nodiscard]] int entry_read_server(struct cur *body, struct entry_server *e);
 
 /* All records, for the manifest in a snapshot. */
 void records_encode(const struct records *records, struct buf *b);
-int records_decode(struct cur *c, struct records *records); /* E_MALFORMED */
+[[nodiscard]] int records_decode(struct cur *c, struct records *records); /* E_MALFORMED */
 
 /* For holdfast debug: "record=fence era=2 ...". */
 void record_print(const struct record *record, struct buf *out);

@@ -13,6 +13,6 @@
 void schedule_put_list(const struct state *s, struct buf *list);
 /* Builds the entry that stores this list. */
 void schedule_put_entry(const struct state *s, bool scheduler, const char *list, struct buf *entry);
-int schedule_apply(struct state *s, struct cur *body); /* E_MALFORMED */
+[[nodiscard]] int schedule_apply(struct state *s, struct cur *body); /* E_MALFORMED */
 
 #endif

@@ -355,8 +355,8 @@ void servers_set(struct state *s, const struct record_server *server, struct ser
     records_set(&s->records, &r);
 }
 
-static bool servers_status_after(const struct state *s, const struct entry_server *e,
-                                 struct server_status *status)
+[[nodiscard]] static bool servers_status_after(const struct state *s, const struct entry_server *e,
+                                               struct server_status *status)
 {
     CHECK(!(e->events >> ON_CHOSEN));
     *status = servers_status(s, e->server.server_id);

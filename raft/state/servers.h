@@ -66,7 +66,8 @@ struct finding_text failed_check_text(const struct failed_check *failed);
 
 /* Gives one after the other. Begin with *at = 0. Leaves out servers that were removed, and
  * checks that are waived or do not apply to a server's present role. */
-bool servers_next_failed(const struct state *s, size_t *at, struct failed_check *failed);
+[[nodiscard]] bool servers_next_failed(const struct state *s, size_t *at,
+                                       struct failed_check *failed);
 bool servers_source_has_thread_pool(const struct state *s);
 /* decide_promotion with the stored checks. */
 enum fitness servers_fitness(const struct state *s, uint32_t server_id);
@@ -83,10 +84,11 @@ uint64_t servers_rank(const struct state *s, const struct record_server *server)
  * drops the oldest removed server that has no marks. */
 bool servers_have_room(const struct state *s, uint32_t server_id);
 /* Writes the entry. False: one of its events is illegal. */
-bool servers_put_entry(const struct state *s, const struct entry_server *e, struct buf *entry);
+[[nodiscard]] bool servers_put_entry(const struct state *s, const struct entry_server *e,
+                                     struct buf *entry);
 
 /* The rest is only for the code that applies entries. */
-int servers_apply(struct state *s, struct cur *body, int *status);
+[[nodiscard]] int servers_apply(struct state *s, struct cur *body, int *status);
 /* May a RECORD entry store this? It must not change the status. */
 bool servers_may_store(const struct state *s, const struct record_server *server);
 void servers_set(struct state *s, const struct record_server *server, struct server_status status);

@@ -28,7 +28,8 @@ const struct setting *setting_find(const char *name)
     return nullptr;
 }
 
-static bool setting_parse_number(const struct setting *setting, const char *text, uint64_t *number)
+[[nodiscard]] static bool setting_parse_number(const struct setting *setting, const char *text,
+                                               uint64_t *number)
 {
     return setting->kind == SETTING_BYTES     ? units_parse_size(text, number)
            : setting->kind == SETTING_SECONDS ? units_parse_duration(text, number)

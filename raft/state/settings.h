@@ -129,8 +129,8 @@ const struct setting *setting_find(const char *name);
 void setting_range(const struct setting *setting, struct buf *out);
 
 /* Converts `text` to the form in which the value is stored. E_INVALID: it is not a valid value. */
-int setting_read(const struct setting *setting, const char *text,
-                 char value[sizeof((struct entry_setting *)0)->value]);
+[[nodiscard]] int setting_read(const struct setting *setting, const char *text,
+                               char value[sizeof((struct entry_setting *)0)->value]);
 
 /* The current value. */
 const char *setting_text(const struct state *state, enum setting_id id);

@@ -82,7 +82,7 @@ struct entry_source_change {
 };
 
 void entry_put_source_change(struct buf *b, const struct entry_source_change *e);
-int entry_read_source_change(struct cur *body, struct entry_source_change *e);
+[[nodiscard]] int entry_read_source_change(struct cur *body, struct entry_source_change *e);
 void source_changes_encode(const struct state *s, struct buf *b);
 void source_changes_decode(struct cur *c, struct state *s);
 

@@ -323,7 +323,8 @@ static bool state_hold_unlogged(struct state *s, const struct gtid_set *gtids)
     return gtid_set_union(s->executed, gtids) == 0;
 }
 
-static int state_apply_imported(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_imported(struct state *s, struct cur *body,
+                                              struct state_effect *effect)
 {
     LOCAL_GTIDS(gtids) = nullptr;
     uint64_t era;
@@ -345,7 +346,8 @@ static int state_apply_imported(struct state *s, struct cur *body, struct state_
     return 0;
 }
 
-static int state_apply_file(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_file(struct state *s, struct cur *body,
+                                          struct state_effect *effect)
 {
     struct entry_file f;
     int rv = entry_read_file(body, &f);
@@ -407,7 +409,7 @@ static bool state_is_below_mark(const struct state *s, const struct gtid *gtid)
 /* Checks the whole list of transactions before any of them is applied, so that an entry takes
  * effect completely or not at all. E_CONTRADICTION: the source cannot have logged these GTIDs
  * now. */
-static int state_check_txns(const struct state *s, const struct entry_events *e)
+[[nodiscard]] static int state_check_txns(const struct state *s, const struct entry_events *e)
 {
     struct cur txns = e->txns;
     struct store_txn txn = {.end = e->offset};
@@ -550,7 +552,8 @@ static void state_update_proof(struct state *s, const struct entry_events *e)
     p->all_crc = crc32c_of(p->all_crc, e->bytes + whole, e->n - whole);
 }
 
-static int state_apply_events(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_events(struct state *s, struct cur *body,
+                                            struct state_effect *effect)
 {
     struct entry_events e;
     int rv = entry_read_events(body, &e);
@@ -591,7 +594,7 @@ static void state_take_user(struct state *s, const struct entry_user *u)
     s->users[at] = u->account;
 }
 
-static int state_apply_user(struct state *s, struct cur *body)
+[[nodiscard]] static int state_apply_user(struct state *s, struct cur *body)
 {
     struct entry_user u;
     struct cur all = *body;
@@ -615,7 +618,7 @@ static void state_store_setting(struct state *s, const struct entry_setting *set
     s->settings[at] = *setting;
 }
 
-static int state_apply_setting(struct state *s, struct cur *body)
+[[nodiscard]] static int state_apply_setting(struct state *s, struct cur *body)
 {
     struct entry_setting setting;
     enum mode before = state_mode(s);
@@ -631,7 +634,8 @@ static int state_apply_setting(struct state *s, struct cur *body)
     return rv;
 }
 
-static int state_apply_source(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_source(struct state *s, struct cur *body,
+                                            struct state_effect *effect)
 {
     struct source_settings source = {};
     int rv = entry_read_source(body, &source);
@@ -682,7 +686,8 @@ static void state_note_failover(struct state *s, const struct source_change *h)
     }
 }
 
-static int state_apply_source_change(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_source_change(struct state *s, struct cur *body,
+                                                   struct state_effect *effect)
 {
     struct entry_source_change e;
     int rv = entry_read_source_change(body, &e);
@@ -806,7 +811,7 @@ static size_t clamp(size_t n, size_t least, size_t most)
 
 /* Makes file number `local` the oldest one on the nodes. The files before it stay in the list if
  * there is an archive and they have not expired there. Those that it has not got yet are lost. */
-static int state_purge(struct state *s, size_t local, struct state_effect *effect)
+[[nodiscard]] static int state_purge(struct state *s, size_t local, struct state_effect *effect)
 {
     size_t was_local = filelist_first_local(s->files);
     size_t first = state_archive(s)->url[0] ? clamp(state_archive_first(s), 0, local) : local;
@@ -835,7 +840,8 @@ static int state_purge(struct state *s, size_t local, struct state_effect *effec
     return 0;
 }
 
-static int state_apply_purge(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_purge(struct state *s, struct cur *body,
+                                           struct state_effect *effect)
 {
     struct entry_purge purge;
     size_t at;
@@ -850,7 +856,8 @@ static int state_apply_purge(struct state *s, struct cur *body, struct state_eff
     return state_purge(s, at, effect);
 }
 
-static int state_apply_record(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_record(struct state *s, struct cur *body,
+                                            struct state_effect *effect)
 {
     struct record record;
     int rv = entry_read_record(body, &record);
@@ -885,7 +892,8 @@ static int state_apply_record(struct state *s, struct cur *body, struct state_ef
 
 /* Users, settings, records and alarms stay. So do the settings of the source, which is not being
  * followed now. */
-static int state_apply_reset(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_reset(struct state *s, struct cur *body,
+                                           struct state_effect *effect)
 {
     int rv = entry_read_reset(body, &effect->reset_to);
     if (rv) {
@@ -939,7 +947,8 @@ const struct alarm *state_alarm_open(const struct state *s, enum alarm_kind kind
     return nullptr;
 }
 
-static int state_apply_alarm(struct state *s, struct cur *body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_alarm(struct state *s, struct cur *body,
+                                           struct state_effect *effect)
 {
     struct entry_alarm e = {};
     int rv = entry_read_alarm(body, &e);
@@ -969,7 +978,7 @@ static int state_apply_alarm(struct state *s, struct cur *body, struct state_eff
     return 0;
 }
 
-static int state_apply_audit(struct state *s, struct cur body)
+[[nodiscard]] static int state_apply_audit(struct state *s, struct cur body)
 {
     if (!audit_notes_are_valid(body)) {
         return E_MALFORMED;
@@ -978,7 +987,8 @@ static int state_apply_audit(struct state *s, struct cur body)
     return 0;
 }
 
-static int state_apply_body(struct state *s, struct cur body, struct state_effect *effect)
+[[nodiscard]] static int state_apply_body(struct state *s, struct cur body,
+                                          struct state_effect *effect)
 {
     enum entry_kind kind = effect->head.kind;
     effect->configures = kind == ENTRY_SOURCE || kind == ENTRY_USER || kind == ENTRY_SETTING ||
@@ -1098,7 +1108,7 @@ void state_encode(const struct state *s, struct buf *b)
     state_members_encode(&s->members, b);
 }
 
-static int state_decode_newest(struct state *s, uint64_t size)
+[[nodiscard]] static int state_decode_newest(struct state *s, uint64_t size)
 {
     struct filelist_file file;
     size_t n = filelist_count(s->files);
@@ -1113,7 +1123,7 @@ static int state_decode_newest(struct state *s, uint64_t size)
                : 0;
 }
 
-static int state_decode_files(struct cur *c, struct state *s)
+[[nodiscard]] static int state_decode_files(struct cur *c, struct state *s)
 {
     s->era_floor = cur_u64(c);
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
@@ -1148,7 +1158,7 @@ static void state_decode_alarms(struct cur *c, struct state *s)
     }
 }
 
-static int state_decode_rest(struct cur *c, struct state *s)
+[[nodiscard]] static int state_decode_rest(struct cur *c, struct state *s)
 {
     for (uint64_t n = cur_lenenc(c); n && cur_ok(c); n--) {
         s->users = mem_grow(s->users, s->n_users + 1, sizeof *s->users);
@@ -1173,7 +1183,8 @@ static int state_decode_rest(struct cur *c, struct state *s)
     return cur_done(c) ? 0 : E_MALFORMED;
 }
 
-static int state_decode_set(struct cur *c, enum flavour flavour, struct gtid_set **set)
+[[nodiscard]] static int state_decode_set(struct cur *c, enum flavour flavour,
+                                          struct gtid_set **set)
 {
     int rv = entry_set_get(c, set);
     return !rv && *set && gtid_set_flavour(*set) != flavour ? E_MALFORMED : rv;

@@ -136,8 +136,8 @@ bool state_entry_is_obsolete(const struct entry_head *head, struct cur body);
 
 /* Applies an entry, and fills in its effect. E_MALFORMED, E_VERSION, E_TOOBIG, E_CORRUPT: this
  * program cannot read the entry, and the node has to stop. */
-int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
-                struct state_effect *effect);
+[[nodiscard]] int state_apply(struct state *s, uint64_t index, const void *entry, size_t n,
+                              struct state_effect *effect);
 
 /* A checksum of where the binlog files end, of the newest one, and of the GTIDs. Never 0. It is the
  * same on all members after the same entry. */
@@ -151,7 +151,8 @@ enum state_holds { HOLDS_NO, HOLDS_YES, HOLDS_UNKNOWN };
 enum state_holds state_holds(const struct state *s, const struct binlog_end *end);
 
 void state_encode(const struct state *s, struct buf *b);
-int state_decode(struct cur *c, struct state **s); /* E_MALFORMED, E_VERSION, E_OBSOLETE */
+/* E_MALFORMED, E_VERSION, E_OBSOLETE */
+[[nodiscard]] int state_decode(struct cur *c, struct state **s);
 
 /* the newest era; NULL before the first file */
 const struct state_era *state_era(const struct state *s);

@@ -65,7 +65,8 @@ int state_members_check_counter(const struct state_members *m, struct errmsg *em
         INCARNATION_COUNTER_MAX);
 }
 
-static int state_members_apply_plan(struct state_members *m, const struct entry_member *e)
+[[nodiscard]] static int state_members_apply_plan(struct state_members *m,
+                                                  const struct entry_member *e)
 {
     size_t at = state_members_plan_at(m, e->id);
     bool gone = e->goal == MEMBER_GONE, retired = state_members_retired(m, e->id);
@@ -85,7 +86,8 @@ static int state_members_apply_plan(struct state_members *m, const struct entry_
     return 0;
 }
 
-static int state_members_apply_done(struct state_members *m, const struct entry_member *e)
+[[nodiscard]] static int state_members_apply_done(struct state_members *m,
+                                                  const struct entry_member *e)
 {
     size_t at = state_members_plan_at(m, e->id);
     if (at == m->n_plans || m->plans[at].goal != e->goal || m->plans[at].counter != e->counter) {

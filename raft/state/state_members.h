@@ -33,7 +33,7 @@ struct state_members {
 
 void state_members_free(struct state_members *m);
 /* E_MALFORMED, E_VERSION. *status is E_CONTRADICTION if the entry changes nothing. */
-int state_members_apply(struct state_members *m, struct cur *body, int *status);
+[[nodiscard]] int state_members_apply(struct state_members *m, struct cur *body, int *status);
 void state_members_encode(const struct state_members *m, struct buf *b);
 void state_members_decode(struct cur *c, struct state_members *m);
 
@@ -44,6 +44,6 @@ const struct member_plan *state_members_expected_at(const struct state_members *
                                                     const char *address);
 bool state_members_retired(const struct state_members *m, uint64_t id);
 /* E_TOOBIG: all numbers for data directories (`counter`) are used up, so none can be added. */
-int state_members_check_counter(const struct state_members *m, struct errmsg *em);
+[[nodiscard]] int state_members_check_counter(const struct state_members *m, struct errmsg *em);
 
 #endif

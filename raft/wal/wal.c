@@ -44,7 +44,8 @@ static void wal_spare_name(struct wal *wal, char *name, char *path)
 
 /* The first block is written last, because a power cut can leave a file with its full size and
  * without its content. */
-static int wal_make_spare(struct env *env, const char *path, uint8_t *chunk, struct errmsg *em)
+[[nodiscard]] static int wal_make_spare(struct env *env, const char *path, uint8_t *chunk,
+                                        struct errmsg *em)
 {
     LOCAL_FILE(file);
     int rv = env_open(env, path, ENV_READ | ENV_WRITE | ENV_CREATE | ENV_DURABLE, &file, em);
@@ -146,7 +147,7 @@ int wal_open_file(struct wal *wal, const char *path, struct errmsg *em)
 
 /* Opens a preallocated (spare) file as wal->file, to become the next file of the log. If there is
  * none, makes one now. */
-static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
+[[nodiscard]] static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
 {
     char path[WAL_PATH_MAX];
     int rv = E_NOTFOUND;
@@ -172,7 +173,7 @@ static int wal_open_spare(struct wal *wal, char *name, struct errmsg *em)
 }
 
 /* Begins a new segment. */
-static int wal_roll(struct wal *wal, struct errmsg *em)
+[[nodiscard]] static int wal_roll(struct wal *wal, struct errmsg *em)
 {
     char name[WAL_NAME_MAX], from[WAL_PATH_MAX], to[WAL_PATH_MAX];
     uint64_t epoch = wal->n_segments ? wal->segments[wal->n_segments - 1].epoch + 1 : 1;
@@ -226,8 +227,8 @@ static size_t wal_count_for_write(const struct wal_record *records, size_t n, ui
     return count;
 }
 
-static int wal_write_records(struct wal *wal, const struct wal_record *records, size_t n,
-                             size_t bytes, struct errmsg *em)
+[[nodiscard]] static int wal_write_records(struct wal *wal, const struct wal_record *records,
+                                           size_t n, size_t bytes, struct errmsg *em)
 {
     uint8_t *p = wal->block;
     for (size_t i = 0; i < n; i++) {
@@ -297,7 +298,7 @@ static void wal_forget_oldest(struct wal *wal)
 }
 
 /* The oldest file of the log is kept for reuse (as a spare file), or is deleted. */
-static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
+[[nodiscard]] static int wal_retire_oldest(struct wal *wal, struct errmsg *em)
 {
     char path[WAL_PATH_MAX], spare[WAL_PATH_MAX], name[WAL_NAME_MAX];
     int rv;
@@ -407,7 +408,7 @@ int wal_resume(struct wal *wal, struct errmsg *em)
     return rv || wal_current_segment(wal)->is_stamped ? rv : wal_roll(wal, em);
 }
 
-static int wal_remove_files(struct wal *wal, const char *prefix, struct errmsg *em)
+[[nodiscard]] static int wal_remove_files(struct wal *wal, const char *prefix, struct errmsg *em)
 {
     LOCAL_NAMES(names);
     int rv = dirs_list(wal->env, wal->dir, &names, em);

@@ -68,31 +68,32 @@ struct wal_damage {
 
 /* Reads the log, which is known to have had the write `mark`. `found` gets the records before the
  * first damage. Damage is not an error. The caller frees `found` and damage->rest. */
-int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal **wal,
-             struct wal_found *found, struct wal_damage *damage, struct errmsg *em);
-int wal_resume(struct wal *wal, struct errmsg *em);
+[[nodiscard]] int wal_read(struct env *env, const char *dir, struct wal_mark mark, struct wal **wal,
+                           struct wal_found *found, struct wal_damage *damage, struct errmsg *em);
+[[nodiscard]] int wal_resume(struct wal *wal, struct errmsg *em);
 /* Writes a new log that begins at index kept->first and has these records. The old segments are
  * renamed to damaged-EPOCH: they may hold the last copy of an entry. */
-int wal_rewrite(struct wal *wal, const struct wal_found *kept, struct errmsg *em);
+[[nodiscard]] int wal_rewrite(struct wal *wal, const struct wal_found *kept, struct errmsg *em);
 /* Deletes the files damaged-EPOCH that an earlier wal_rewrite has left. */
-int wal_remove_damaged(struct wal *wal, struct errmsg *em);
+[[nodiscard]] int wal_remove_damaged(struct wal *wal, struct errmsg *em);
 struct wal_mark wal_last_write(const struct wal *wal);
 void wal_found_free(struct wal_found *found);
 void wal_close(struct wal *wal);
 
 /* Appends records, in one or more writes. A record whose index exists already replaces everything
  * from that index on. */
-int wal_append(struct wal *wal, const struct wal_record *records, size_t n, struct errmsg *em);
+[[nodiscard]] int wal_append(struct wal *wal, const struct wal_record *records, size_t n,
+                             struct errmsg *em);
 
 /* Forgets all records from `index` on. */
-int wal_truncate(struct wal *wal, uint64_t index, struct errmsg *em);
+[[nodiscard]] int wal_truncate(struct wal *wal, uint64_t index, struct errmsg *em);
 
 /* Forgets all records. The next one will have `index`. */
-int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em);
+[[nodiscard]] int wal_reset(struct wal *wal, uint64_t index, struct errmsg *em);
 
 /* Drops the oldest files (segments) of the log, as long as they have no record above `index`. The
  * newest one always stays. Dropped files are kept for reuse, or deleted. */
-int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
+[[nodiscard]] int wal_compact(struct wal *wal, uint64_t index, struct errmsg *em);
 
 /* ---- scrubbing ---- */
 
@@ -106,14 +107,15 @@ struct wal_segment {
 };
 
 /* Copies the oldest segment whose epoch is above `after`. False: there is none. */
-bool wal_segment_after(const struct wal *wal, uint64_t after, struct wal_segment *segment);
+[[nodiscard]] bool wal_segment_after(const struct wal *wal, uint64_t after,
+                                     struct wal_segment *segment);
 /* Reads the segment from the disk. May run on any env while the log is being written. E_CORRUPT:
  * the segment is damaged, or has left the log meanwhile. */
-int wal_check_segment(struct env *env, const char *dir, const struct wal_segment *segment,
-                      struct errmsg *em);
+[[nodiscard]] int wal_check_segment(struct env *env, const char *dir,
+                                    const struct wal_segment *segment, struct errmsg *em);
 /* Stops writing to a damaged segment. wal_compact deletes it instead of reusing it. E_NOTFOUND: it
  * has left the log. */
-int wal_condemn(struct wal *wal, uint64_t epoch, struct errmsg *em);
+[[nodiscard]] int wal_condemn(struct wal *wal, uint64_t epoch, struct errmsg *em);
 bool wal_has_condemned(const struct wal *wal);
 
 /* ---- spare files ---- */

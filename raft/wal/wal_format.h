@@ -81,8 +81,8 @@ uint32_t wal_record_put(uint8_t *to, const struct wal_head *head, const void *da
 
 /* Reads the record at `at`. False: there is no complete and valid record with this epoch (the
  * number of the log file, which each of its records repeats). */
-bool wal_record_get(const uint8_t *at, size_t left, uint64_t epoch, struct wal_head *head,
-                    const uint8_t **data);
+[[nodiscard]] bool wal_record_get(const uint8_t *at, size_t left, uint64_t epoch,
+                                  struct wal_head *head, const uint8_t **data);
 
 struct wal_header { /* a segment's header, decoded */
     uint32_t version;
@@ -94,7 +94,7 @@ struct wal_header { /* a segment's header, decoded */
 
 /* Returns the header's checksum, which the first record has as `prev`. */
 uint32_t wal_header_put(uint8_t *block, const struct wal_header *header);
-bool wal_header_get(const uint8_t *block, size_t n, struct wal_header *header);
+[[nodiscard]] bool wal_header_get(const uint8_t *block, size_t n, struct wal_header *header);
 
 enum wal_sector_kind {
     WAL_SECTOR_DAMAGED, /* nothing that the log has ever written */
@@ -121,13 +121,13 @@ void wal_segment_path(const struct wal *wal, uint64_t epoch, char *path, size_t 
 void wal_path(const struct wal *wal, const char *name, char *path, size_t size);
 
 /* Opens a segment or a spare file as wal->file. A write to it returns after it is on disk. */
-int wal_open_file(struct wal *wal, const char *path, struct errmsg *em);
+[[nodiscard]] int wal_open_file(struct wal *wal, const char *path, struct errmsg *em);
 /* Writes WAL_FILLER from `from` to the end of the segment, durably. `chunk` is an aligned buffer of
  * WAL_FILL_CHUNK bytes, and is filled too. */
-int wal_fill(struct env_file *file, uint64_t from, uint8_t *chunk, struct errmsg *em);
+[[nodiscard]] int wal_fill(struct env_file *file, uint64_t from, uint8_t *chunk, struct errmsg *em);
 
 /* Reads all segments and spare files, and fills in `wal`; see wal_read. */
-int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
-                struct wal_damage *damage, struct errmsg *em);
+[[nodiscard]] int wal_recover(struct wal *wal, struct wal_mark mark, struct wal_found *found,
+                              struct wal_damage *damage, struct errmsg *em);
 
 #endif

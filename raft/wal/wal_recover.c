@@ -79,8 +79,8 @@ static void wal_check_spare(void *arg, const char *name)
 
 /* Applies a record to `found`: it appends, replaces, truncates or resets. False: entries are
  * missing before the record. */
-static bool wal_take_record(struct wal_found *found, const struct wal_head *head,
-                            const uint8_t *data)
+[[nodiscard]] static bool wal_take_record(struct wal_found *found, const struct wal_head *head,
+                                          const uint8_t *data)
 {
     uint64_t next = found->first + found->n;
     if (head->type == WAL_TYPE_RESET || !found->first) {
@@ -162,8 +162,8 @@ __attribute__((format(printf, 2, 3))) static void wal_note_damage(struct log_sca
 
 /* Reads the record at `at`. True: it is valid, and it continues the previous record. `inside`: it
  * must belong to the same write. */
-static bool wal_next_record(const struct log_scan *s, size_t at, bool inside, struct wal_head *head,
-                            const uint8_t **data)
+[[nodiscard]] static bool wal_next_record(const struct log_scan *s, size_t at, bool inside,
+                                          struct wal_head *head, const uint8_t **data)
 {
     uint64_t write_no = inside ? s->wal->write_no - 1 : s->wal->write_no;
     return at < s->n && wal_record_get(s->bytes + at, s->n - at, s->segment.epoch, head, data) &&
@@ -171,7 +171,7 @@ static bool wal_next_record(const struct log_scan *s, size_t at, bool inside, st
 }
 
 /* Takes the record at s->at. False: no valid record follows there. */
-static bool wal_scan_record(struct log_scan *s)
+[[nodiscard]] static bool wal_scan_record(struct log_scan *s)
 {
     struct wal_head head;
     const uint8_t *data;
@@ -206,7 +206,7 @@ static bool wal_scan_record(struct log_scan *s)
 
 /* Each write begins at a new block. Moves the scan to the next one that has the number `write_no`
  * or a higher one. False: there is none. */
-static bool wal_skip_to_write(struct log_scan *s, uint64_t write_no)
+[[nodiscard]] static bool wal_skip_to_write(struct log_scan *s, uint64_t write_no)
 {
     struct wal_head head;
     const uint8_t *data;
@@ -224,7 +224,8 @@ static bool wal_skip_to_write(struct log_scan *s, uint64_t write_no)
 }
 
 /* One bad sector fails the whole read, so the blocks are then read one by one. */
-static int wal_load_blocks(struct log_scan *s, struct env_file *file, struct errmsg *em)
+[[nodiscard]] static int wal_load_blocks(struct log_scan *s, struct env_file *file,
+                                         struct errmsg *em)
 {
     size_t got = ENV_BLOCK;
     for (s->n = 0; s->n < WAL_SEGMENT && got == ENV_BLOCK; s->n += got) {
@@ -265,7 +266,7 @@ static void wal_decode_segment(struct log_scan *s)
     s->at = scan_block(s);
 }
 
-static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
+[[nodiscard]] static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
 {
     LOCAL_FILE(file);
     struct errmsg why;
@@ -284,7 +285,7 @@ static int wal_load_segment(struct log_scan *s, uint64_t epoch, struct errmsg *e
     return rv;
 }
 
-static int wal_scan_header(struct log_scan *s, struct errmsg *em)
+[[nodiscard]] static int wal_scan_header(struct log_scan *s, struct errmsg *em)
 {
     struct wal *wal = s->wal;
     struct wal_header header;
@@ -370,7 +371,7 @@ static void wal_scan_end(struct log_scan *s)
     }
 }
 
-static int wal_scan_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
+[[nodiscard]] static int wal_scan_segment(struct log_scan *s, uint64_t epoch, struct errmsg *em)
 {
     struct wal *wal = s->wal;
     int rv = wal_load_segment(s, epoch, em);

@@ -66,7 +66,8 @@ static const struct option_row *args_find_short_option(char letter)
     return nullptr;
 }
 
-static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct given_options *given)
+[[nodiscard]] static int args_take_option(struct cli *cli, size_t *at, size_t nargs,
+                                          struct given_options *given)
 {
     const char *arg = cli->args[*at], *value = nullptr, *equals = strchr(arg, '=');
     const struct option_row *row;
@@ -101,7 +102,7 @@ static int args_take_option(struct cli *cli, size_t *at, size_t nargs, struct gi
     return OUTCOME_OK;
 }
 
-static int args_copy(struct cli *cli, int argc, char **argv)
+[[nodiscard]] static int args_copy(struct cli *cli, int argc, char **argv)
 {
     bool in_sql = false, in_options = true, in_gate = false;
     for (int i = 1; i < argc; i++) {
@@ -163,7 +164,8 @@ static const struct option_row *optfile_find_option(const char *name)
     return option_find(COMMON_OPTIONS, dashed, n);
 }
 
-static int optfile_read_line(struct cli *cli, char *line, const char *path, unsigned number)
+[[nodiscard]] static int optfile_read_line(struct cli *cli, char *line, const char *path,
+                                           unsigned number)
 {
     char *value = strchr(line, '=');
     if (value) {
@@ -188,7 +190,7 @@ static int optfile_read_line(struct cli *cli, char *line, const char *path, unsi
     return row->set(cli, row, cli->args[cli->nargs++]);
 }
 
-static int optfile_read_lines(struct cli *cli, FILE *file, const char *path)
+[[nodiscard]] static int optfile_read_lines(struct cli *cli, FILE *file, const char *path)
 {
     char line[LINE_SIZE];
     bool ours = false;
@@ -212,7 +214,7 @@ static int optfile_read_lines(struct cli *cli, FILE *file, const char *path)
     return rv;
 }
 
-static int optfile_check_mode(const struct cli *cli, FILE *file, const char *path)
+[[nodiscard]] static int optfile_check_mode(const struct cli *cli, FILE *file, const char *path)
 {
     struct stat st;
     if (fstat(fileno(file), &st)) {
@@ -231,7 +233,7 @@ static int optfile_check_mode(const struct cli *cli, FILE *file, const char *pat
 }
 
 /* Reads options from the file `given`. NULL: from ~/.holdfast.cnf, if that exists. */
-static int optfile_read(struct cli *cli, const char *given)
+[[nodiscard]] static int optfile_read(struct cli *cli, const char *given)
 {
     char path[1024];
     const char *home = getenv("HOME");
@@ -279,7 +281,7 @@ static int args_fail_option(const char *option, const struct command *c)
                         option, c->name);
 }
 
-static int args_find_command(struct cli *cli, const struct given_options *given)
+[[nodiscard]] static int args_find_command(struct cli *cli, const struct given_options *given)
 {
     size_t used = 0;
     if (cli->nwords == 0) {
@@ -315,7 +317,7 @@ static int args_find_command(struct cli *cli, const struct given_options *given)
 
 /* ---- where to connect ---- */
 
-static int args_read_hosts(struct cli *cli)
+[[nodiscard]] static int args_read_hosts(struct cli *cli)
 {
     char *list = mem_str(cli->hosts), *next = list, *one;
     int rv = OUTCOME_OK;
@@ -331,7 +333,7 @@ static int args_read_hosts(struct cli *cli)
     return rv;
 }
 
-static int args_read_socket(struct cli *cli, const char *path)
+[[nodiscard]] static int args_read_socket(struct cli *cli, const char *path)
 {
     struct env_addr *addr = &cli->node.addrs[cli->node.naddrs++];
     *addr = (struct env_addr){.is_path = true};
@@ -345,7 +347,7 @@ static int args_read_socket(struct cli *cli, const char *path)
 
 /* Takes the socket of the cluster that -C names, or of the only one. Without any cluster it takes
  * the usual socket, because a node's configuration may be elsewhere. */
-static int args_choose_local_node(struct cli *cli)
+[[nodiscard]] static int args_choose_local_node(struct cli *cli)
 {
     LOCAL_CLUSTERS(list);
     const char *dir = local_clusters_dir(cli->dir);
@@ -412,7 +414,7 @@ static void args_override_file(struct cli *cli, const struct way_to_node *file)
     }
 }
 
-static int args_find_addresses(struct cli *cli)
+[[nodiscard]] static int args_find_addresses(struct cli *cli)
 {
     if (cli->hosts && cli->socket) {
         return report_usage("--host and --socket are mutually exclusive");

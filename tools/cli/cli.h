@@ -162,10 +162,10 @@ struct cli {
 
 /* Reads the command line, and overwrites the secrets in argv, which `ps` shows. Returns OUTCOME_OK
  * or OUTCOME_USAGE. */
-int args_parse(struct cli *cli, int argc, char **argv);
+[[nodiscard]] int args_parse(struct cli *cli, int argc, char **argv);
 void args_free(struct cli *cli);
 /* Reports that cli->words are no command, and names a similar one. Returns OUTCOME_USAGE. */
-int args_fail_unknown_command(const struct cli *cli);
+[[nodiscard]] int args_fail_unknown_command(const struct cli *cli);
 /* Takes the nodes and the account from an option file, unless the user has named nodes. If the file
  * cannot be used, cli->node has no address. */
 void args_use_file(struct cli *cli, const char *path);
@@ -173,7 +173,7 @@ void args_use_file(struct cli *cli, const char *path);
 /* ---- cli.c ---- */
 
 /* Runs a statement that changes something, and prints its warnings. */
-int cli_change(struct cli *cli, const char *sql);
+[[nodiscard]] int cli_change(struct cli *cli, const char *sql);
 /* Prints the warnings of the last statement on standard error. */
 void cli_warnings(struct cli *cli);
 /* Unless `outcome` is a failure, prints `text`, or {"ok": true} with --format=json. Returns
@@ -187,24 +187,26 @@ void cli_put_outcome(struct cli *cli, struct json *j, int outcome);
 /* Prints rows as a table or as a JSON list. `none` is printed instead of an empty table. */
 void cli_print_rows(struct cli *cli, const struct result *r, const char *none);
 /* Runs a statement and prints its rows as cli_print_rows does. */
-int cli_list(struct cli *cli, const char *sql, const char *none);
+[[nodiscard]] int cli_list(struct cli *cli, const char *sql, const char *none);
 /* The same for a statement with DRY RUN. As JSON, the rows are the list `key` of an object. */
-int cli_list_dry_run(struct cli *cli, const char *sql, const char *key, const char *none);
+[[nodiscard]] int cli_list_dry_run(struct cli *cli, const char *sql, const char *key,
+                                   const char *none);
 /* Warns of a change that cannot be undone. Asks only at a terminal, and without --yes.
  * Returns OUTCOME_OK, or OUTCOME_FAILED after a "no". */
-int cli_confirm_on_terminal(struct cli *cli, const char *warning);
+[[nodiscard]] int cli_confirm_on_terminal(struct cli *cli, const char *warning);
 /* Reads one status variable of the node into `rows`. It is an error if the node lacks it. */
-int cli_read_status(struct cli *cli, enum status_variable variable, struct result *rows,
-                    const char **value);
+[[nodiscard]] int cli_read_status(struct cli *cli, enum status_variable variable,
+                                  struct result *rows, const char **value);
 
 /* Reads the clusters of this machine, for a command that acts on all of them. It is an error if
  * there is none, or if an option chooses one node. */
-int cli_read_machine(struct cli *cli, const char *command, struct local_clusters *list);
+[[nodiscard]] int cli_read_machine(struct cli *cli, const char *command,
+                                   struct local_clusters *list);
 
 /* ---- cmd_procedures.c ---- */
 
 struct run *procedure_begin(struct cli *cli);
-int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
+[[nodiscard]] int procedure_end(struct cli *cli, struct run *r); /* returns an enum outcome */
 /* After a failed CHECK, in any command. Returns the result of run_abort. */
 bool procedure_abort(const struct cli *cli, const char *message);
 
@@ -218,14 +220,14 @@ void cli_use_backup_host_to_restore(struct cli *cli); /* also completes options.
 /* ---- cmd_certificates.c ---- */
 
 /* Fails if certificates that come over the connection to the node could be forged. */
-int cli_check_trusted_connection(const struct cli *cli, const char *command);
+[[nodiscard]] int cli_check_trusted_connection(const struct cli *cli, const char *command);
 /* Appends the self-signed certificates in an answer to SHOW CLUSTER CERTIFICATES. */
 void cli_join_certificates(const struct result *r, struct buf *file);
 
 /* ---- cmd_gtid.c ---- */
 
 /* Prints the differences between a GTID set and that of the cluster. */
-int cli_compare_gtids(struct cli *cli, const char *set);
+[[nodiscard]] int cli_compare_gtids(struct cli *cli, const char *set);
 
 /* ---- cmd_member.c ---- */
 
@@ -234,7 +236,7 @@ void cli_check_new_voter(struct cli *cli, const char *id);
 
 /* ---- replica_hosts.c ---- */
 
-int cli_list_replica_hosts(struct cli *cli);
+[[nodiscard]] int cli_list_replica_hosts(struct cli *cli);
 
 /* ---- cmd_token.c ---- */
 
@@ -244,7 +246,7 @@ struct token_wish {
     const char *lifetime; /* the seconds, as the user has written them */
 };
 
-int cli_read_token_options(const struct cli *cli, struct token_wish *wish);
+[[nodiscard]] int cli_read_token_options(const struct cli *cli, struct token_wish *wish);
 /* Both tell the user of a new token: as fields of an open JSON object, and as the line to run. */
 void cli_put_token(struct json *j, const struct token_wish *wish, const struct new_token *made);
 void cli_print_token(struct cli *cli, const struct token_wish *wish, const struct new_token *made);

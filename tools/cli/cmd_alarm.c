@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-int cmd_alarm_list(struct cli *cli)
+[[nodiscard]] int cmd_alarm_list(struct cli *cli)
 {
     static const char *const titles[] = {"id",    "kind",   "state", "acknowledged", "since",
                                          "until", "source", "text",  "from gtid",    "to gtid"};
@@ -20,7 +20,7 @@ int cmd_alarm_list(struct cli *cli)
     return rv;
 }
 
-int cmd_alarm_ack(struct cli *cli)
+[[nodiscard]] int cmd_alarm_ack(struct cli *cli)
 {
     char sql[64];
     const char *id = cli->words[0];

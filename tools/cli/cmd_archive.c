@@ -103,7 +103,8 @@ struct unbroken_range {
     uint32_t first_time, last_time;
 };
 
-static bool next_range(const struct survey *s, size_t *at, struct unbroken_range *range)
+[[nodiscard]] static bool next_range(const struct survey *s, size_t *at,
+                                     struct unbroken_range *range)
 {
     *range = (struct unbroken_range){};
     for (; *at < s->n && !(range->first && s->files[*at].begins_range); ++*at) {
@@ -205,7 +206,7 @@ static void put_list(struct buf *b, const struct survey *s)
     }
 }
 
-int cmd_archive_list(struct cli *cli)
+[[nodiscard]] int cmd_archive_list(struct cli *cli)
 {
     struct errmsg em;
     LOCAL_SURVEY(s) = survey_of(cli);
@@ -232,7 +233,7 @@ int cmd_archive_list(struct cli *cli)
 
 /* ---- verify ---- */
 
-int cmd_archive_verify(struct cli *cli)
+[[nodiscard]] int cmd_archive_verify(struct cli *cli)
 {
     struct errmsg em;
     LOCAL_SURVEY(s) = survey_of(cli);
@@ -301,7 +302,7 @@ static void put_fetched(struct buf *b, const struct surveyed_file *file, const c
     }
 }
 
-int cmd_archive_fetch(struct cli *cli)
+[[nodiscard]] int cmd_archive_fetch(struct cli *cli)
 {
     struct errmsg em;
     const char *directory = cli->options.archive.to;

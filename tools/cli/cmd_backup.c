@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-int cmd_backup_create(struct cli *cli)
+[[nodiscard]] int cmd_backup_create(struct cli *cli)
 {
     struct backup_host host = cli_use_backup_host(cli);
     cli->options.run.user = host.db_user;
@@ -23,7 +23,7 @@ int cmd_backup_create(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_backup_verify(struct cli *cli)
+[[nodiscard]] int cmd_backup_verify(struct cli *cli)
 {
     cli_use_backup_host_to_restore(cli);
     struct run *r = procedure_begin(cli);

@@ -55,7 +55,7 @@ void cli_use_backup_host_to_restore(struct cli *cli)
     }
 }
 
-int cmd_backup_install(struct cli *cli)
+[[nodiscard]] int cmd_backup_install(struct cli *cli)
 {
     struct token token;
     bool has_token = cli->nwords || !backup_host_use_account(cli->dir, &cli->node);
@@ -111,7 +111,7 @@ static void put_recorded_backup(struct buf *b, struct row_cursor *in)
     }
 }
 
-static int list_recorded_backups(struct cli *cli)
+[[nodiscard]] static int list_recorded_backups(struct cli *cli)
 {
     LOCAL_RESULT(rows);
     int rv = node_query(&cli->node, "SHOW BACKUPS", &rows);
@@ -168,7 +168,7 @@ static void put_manifest(struct cli *cli, struct json *j, const char *id,
     json_close(j, '}');
 }
 
-static int list_manifests(struct cli *cli)
+[[nodiscard]] static int list_manifests(struct cli *cli)
 {
     struct archive *archive = nullptr;
     struct backup_id *ids = nullptr;
@@ -207,14 +207,14 @@ static int list_manifests(struct cli *cli)
     return OUTCOME_OK;
 }
 
-int cmd_backup_list(struct cli *cli)
+[[nodiscard]] int cmd_backup_list(struct cli *cli)
 {
     return cli_use_backup_host(cli).access.url ? list_manifests(cli) : list_recorded_backups(cli);
 }
 
 /* ---- add ---- */
 
-int cmd_backup_add(struct cli *cli)
+[[nodiscard]] int cmd_backup_add(struct cli *cli)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     sql_literal(&sql, "ALTER ARCHIVE KEEP ", cli->words[0]);
@@ -247,7 +247,7 @@ static void forget_external_backup(struct run *r, const char *name)
     }
 }
 
-int cmd_backup_delete(struct cli *cli)
+[[nodiscard]] int cmd_backup_delete(struct cli *cli)
 {
     const char *id = cli->words[0];
     struct run *r = procedure_begin(cli);

@@ -42,7 +42,8 @@ void cli_join_certificates(const struct result *r, struct buf *file)
     }
 }
 
-static int certificates_check_member(const struct result *r, size_t row, const char *file)
+[[nodiscard]] static int certificates_check_member(const struct result *r, size_t row,
+                                                   const char *file)
 {
     const char *id = rows_text(r, row, CERTIFICATE_Node),
                *pem = rows_text(r, row, CERTIFICATE_Certificate);
@@ -70,7 +71,7 @@ static int certificates_check_member(const struct result *r, size_t row, const c
         id, em.text);
 }
 
-int cmd_member_certificates(struct cli *cli)
+[[nodiscard]] int cmd_member_certificates(struct cli *cli)
 {
     LOCAL_RESULT(r);
     LOCAL_BUF(file, FILE_MAX);

@@ -71,7 +71,7 @@ static bool check_settings_block(const struct result *settings)
 }
 
 /* The leader's job succeeds whatever it finds. */
-static int check_outcome(struct cli *cli, int rv, bool blocked)
+[[nodiscard]] static int check_outcome(struct cli *cli, int rv, bool blocked)
 {
     if (rv || !blocked || cli->options.run.unattended) {
         return rv;
@@ -80,7 +80,7 @@ static int check_outcome(struct cli *cli, int rv, bool blocked)
     return OUTCOME_FAILED;
 }
 
-static int check_only_source(struct cli *cli)
+[[nodiscard]] static int check_only_source(struct cli *cli)
 {
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "CHECK REPLICATION SOURCE", &r);
@@ -170,7 +170,7 @@ static bool check_everything(struct run *r)
     return blocked;
 }
 
-int cmd_check(struct cli *cli)
+[[nodiscard]] int cmd_check(struct cli *cli)
 {
     struct command_options *o = &cli->options;
     bool blocked = false;

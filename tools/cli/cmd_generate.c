@@ -35,7 +35,7 @@ constexpr int PASSWORD_BYTES = 24;
 #define SELF_SIGNED_NAME "holdfast" /* every certificate that a node generates has this name */
 
 /* An address becomes a name in HAProxy, and a part of a URL. */
-static int generate_check_address(const char *address)
+[[nodiscard]] static int generate_check_address(const char *address)
 {
     static const char allowed[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:";
@@ -59,7 +59,7 @@ static bool generate_needs_https(const struct result *nodes)
     return false;
 }
 
-static int generate_read_nodes(struct cli *cli, struct result *nodes)
+[[nodiscard]] static int generate_read_nodes(struct cli *cli, struct result *nodes)
 {
     int rv = cli_check_trusted_connection(cli, "generate");
     rv = rv ? rv : node_query(&cli->node, NODES_QUERY, nodes);
@@ -85,8 +85,9 @@ static void generate_await_port(const char *id, const struct env_addr *addr, con
     }
 }
 
-static int generate_add_node(const struct result *nodes, size_t row, const char *trusted,
-                             struct template_values *values, struct buf *known)
+[[nodiscard]] static int generate_add_node(const struct result *nodes, size_t row,
+                                           const char *trusted, struct template_values *values,
+                                           struct buf *known)
 {
     const char *id = rows_text(nodes, row, CERTIFICATE_Node),
                *address = rows_optional(nodes, row, CERTIFICATE_Https);
@@ -112,8 +113,8 @@ static int generate_add_node(const struct result *nodes, size_t row, const char 
 }
 
 /* `trusted` gets the certificates that verify the nodes, and `known` the nodes' keys. */
-static int generate_add_nodes(struct cli *cli, struct template_values *values, struct buf *trusted,
-                              struct buf *known)
+[[nodiscard]] static int generate_add_nodes(struct cli *cli, struct template_values *values,
+                                            struct buf *trusted, struct buf *known)
 {
     LOCAL_RESULT(nodes);
     int rv = generate_read_nodes(cli, &nodes);
@@ -135,8 +136,8 @@ static int generate_add_nodes(struct cli *cli, struct template_values *values, s
 
 /* ---- HAProxy ---- */
 
-static int generate_add_server(const char *address, struct template_values *values,
-                               struct buf *known)
+[[nodiscard]] static int generate_add_server(const char *address, struct template_values *values,
+                                             struct buf *known)
 {
     if (!address[0] || list_has_word(buf_cstr(known), address)) {
         return OUTCOME_OK;
@@ -154,7 +155,8 @@ static int generate_add_server(const char *address, struct template_values *valu
     return generate_check_address(address);
 }
 
-static int generate_add_servers(struct cli *cli, struct template_values *values, struct buf *known)
+[[nodiscard]] static int generate_add_servers(struct cli *cli, struct template_values *values,
+                                              struct buf *known)
 {
     LOCAL_RESULT(servers);
     LOCAL_RESULT(source);
@@ -172,7 +174,7 @@ static int generate_add_servers(struct cli *cli, struct template_values *values,
                               "the cluster knows no database server; run holdfast source protect");
 }
 
-static int generate_add_ports(const char *listen, struct template_values *values)
+[[nodiscard]] static int generate_add_ports(const char *listen, struct template_values *values)
 {
     struct env_addr addr;
     char text[SERVER_NAME_SIZE];
@@ -192,7 +194,7 @@ static int generate_add_ports(const char *listen, struct template_values *values
     return OUTCOME_OK;
 }
 
-int cmd_generate_haproxy(struct cli *cli)
+[[nodiscard]] int cmd_generate_haproxy(struct cli *cli)
 {
     LOCAL_TEMPLATE_VALUES(values);
     LOCAL_BUF(trusted, FILE_MAX);
@@ -218,7 +220,8 @@ int cmd_generate_haproxy(struct cli *cli)
 
 /* ---- Prometheus ---- */
 
-static int generate_write(const char *dir, const char *name, struct buf *content, mode_t mode)
+[[nodiscard]] static int generate_write(const char *dir, const char *name, struct buf *content,
+                                        mode_t mode)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", dir, name);
     return file_replace(path, content, geteuid(), getegid(), mode)
@@ -227,7 +230,7 @@ static int generate_write(const char *dir, const char *name, struct buf *content
 }
 
 /* A running Prometheus may use the account, so an existing one keeps its password. */
-static int generate_account(struct cli *cli, const char *dir)
+[[nodiscard]] static int generate_account(struct cli *cli, const char *dir)
 {
     LOCAL_STR(path) = mem_printf("%s/holdfast-password", dir);
     LOCAL_SECRET(sql, FILE_MAX);
@@ -254,7 +257,7 @@ static int generate_account(struct cli *cli, const char *dir)
     return rv ? rv : cli_change(cli, "GRANT REPLICATION CLIENT ON *.* TO " PROMETHEUS_ACCOUNT);
 }
 
-static int generate_check_directory(const char *dir)
+[[nodiscard]] static int generate_check_directory(const char *dir)
 {
     LOCAL_STR(path) = mem_printf("%s/prometheus.yml", dir);
     LOCAL_BUF(text, FILE_MAX);
@@ -269,7 +272,7 @@ static int generate_check_directory(const char *dir)
     return OUTCOME_OK;
 }
 
-int cmd_generate_prometheus(struct cli *cli)
+[[nodiscard]] int cmd_generate_prometheus(struct cli *cli)
 {
     const char *dir = cli->words[0];
     LOCAL_TEMPLATE_VALUES(values);

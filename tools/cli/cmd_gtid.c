@@ -19,7 +19,7 @@ static enum flavour gtids_flavour(const char *text)
 }
 
 /* Parses the command's argument. NULL: it is invalid, which was reported. */
-static struct gtid_set *gtids_read_argument(const char *text, const char *command)
+[[nodiscard]] static struct gtid_set *gtids_read_argument(const char *text, const char *command)
 {
     struct errmsg em;
     struct gtid_set *set = gtid_set_new(gtids_flavour(text));
@@ -31,7 +31,7 @@ static struct gtid_set *gtids_read_argument(const char *text, const char *comman
     return set;
 }
 
-int cmd_gtid_show(struct cli *cli)
+[[nodiscard]] int cmd_gtid_show(struct cli *cli)
 {
     LOCAL_RESULT(r);
     const char *set;
@@ -99,7 +99,7 @@ int cli_compare_gtids(struct cli *cli, const char *set)
     return OUTCOME_OK;
 }
 
-int cmd_gtid_wait(struct cli *cli)
+[[nodiscard]] int cmd_gtid_wait(struct cli *cli)
 {
     LOCAL_GTIDS(set) = gtids_read_argument(cli->words[0], "gtid wait");
     if (!set) {

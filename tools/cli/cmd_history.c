@@ -41,7 +41,7 @@ static void history_print_changes(struct buf *b, const struct result *r)
     grid_print(b, &grid, 0);
 }
 
-static int history_print_losses(struct cli *cli)
+[[nodiscard]] static int history_print_losses(struct cli *cli)
 {
     LOCAL_RESULT(r);
     const char *title = "\nAccepted data losses:\n";
@@ -90,7 +90,7 @@ static void history_print_audit(struct buf *b, const struct result *r)
     grid_print(b, &grid, 0);
 }
 
-static int history_list_audit(struct cli *cli)
+[[nodiscard]] static int history_list_audit(struct cli *cli)
 {
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW AUDIT", &r);
@@ -102,7 +102,7 @@ static int history_list_audit(struct cli *cli)
     return rv;
 }
 
-int cmd_history(struct cli *cli)
+[[nodiscard]] int cmd_history(struct cli *cli)
 {
     if (cli->options.audit) {
         return history_list_audit(cli);

@@ -13,7 +13,7 @@
 
 constexpr int EVENTS_DEFAULT = 1000; /* events to list without --limit */
 
-int cmd_log_list(struct cli *cli)
+[[nodiscard]] int cmd_log_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW ALL BINARY LOGS", "There are no binlog files yet.");
 }
@@ -34,7 +34,7 @@ static struct run *log_begin_lines(struct cli *cli)
     return &run;
 }
 
-static int log_end_lines(struct cli *cli, struct run *r)
+[[nodiscard]] static int log_end_lines(struct cli *cli, struct run *r)
 {
     LOCAL_BUF(unused, CLI_STATEMENT_MAX);
     int rv = run_end(r, &unused);
@@ -46,14 +46,14 @@ static int log_end_lines(struct cli *cli, struct run *r)
     return rv;
 }
 
-int cmd_log_find(struct cli *cli)
+[[nodiscard]] int cmd_log_find(struct cli *cli)
 {
     struct run *r = log_begin_lines(cli);
     find_transactions(r, &cli->options.find);
     return log_end_lines(cli, r);
 }
 
-int cmd_log_show(struct cli *cli)
+[[nodiscard]] int cmd_log_show(struct cli *cli)
 {
     struct run *r = log_begin_lines(cli);
     struct show_options *options = &cli->options.show;
@@ -72,7 +72,7 @@ int cmd_log_show(struct cli *cli)
 
 /* ---- events ---- */
 
-static int log_read_events(struct cli *cli, unsigned long limit, struct result *r)
+[[nodiscard]] static int log_read_events(struct cli *cli, unsigned long limit, struct result *r)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     buf_str(&sql, "SHOW BINLOG EVENTS");
@@ -89,7 +89,7 @@ static int log_read_events(struct cli *cli, unsigned long limit, struct result *
     return node_query(&cli->node, buf_cstr(&sql), r);
 }
 
-int cmd_log_events(struct cli *cli)
+[[nodiscard]] int cmd_log_events(struct cli *cli)
 {
     LOCAL_RESULT(r);
     char since[LOG_TIME_SIZE];
@@ -145,8 +145,8 @@ static void log_allow_time(struct cli *cli, uint64_t bytes)
 
 /* Verifies one file and prints the result, or adds it to the list `j`. *sound is set to true if the
  * file needs no action. */
-static int log_verify_file(struct cli *cli, const char *era, const char *name, struct json *j,
-                           bool *sound)
+[[nodiscard]] static int log_verify_file(struct cli *cli, const char *era, const char *name,
+                                         struct json *j, bool *sound)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     LOCAL_RESULT(r);
@@ -193,8 +193,8 @@ static size_t log_first_local(const struct result *files)
 
 /* Verifies the local files that SHOW ALL BINARY LOGS has listed. *bad: the number of files that are
  * not sound. */
-static int log_verify_files(struct cli *cli, const struct result *files, struct json *j,
-                            size_t *bad)
+[[nodiscard]] static int log_verify_files(struct cli *cli, const struct result *files,
+                                          struct json *j, size_t *bad)
 {
     uint64_t total = 0, done = 0;
     int rv = 0;
@@ -215,7 +215,7 @@ static int log_verify_files(struct cli *cli, const struct result *files, struct 
     return rv;
 }
 
-int cmd_log_verify(struct cli *cli)
+[[nodiscard]] int cmd_log_verify(struct cli *cli)
 {
     LOCAL_RESULT(files);
     struct json j;
@@ -265,7 +265,7 @@ static void log_put_purge_to(struct buf *sql, const char *to)
     sql_literal(sql, " TO ", era ? to + digits + 1 : to);
 }
 
-static int log_run_purge(struct cli *cli, const char *sql)
+[[nodiscard]] static int log_run_purge(struct cli *cli, const char *sql)
 {
     LOCAL_RESULT(r);
     bool kept_all = false;
@@ -287,7 +287,7 @@ static int log_run_purge(struct cli *cli, const char *sql)
     return OUTCOME_OK;
 }
 
-int cmd_log_purge(struct cli *cli)
+[[nodiscard]] int cmd_log_purge(struct cli *cli)
 {
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);
     int rv;

@@ -6,8 +6,8 @@
 typedef int maintenance_work(const struct maintenance *m, const struct local_clusters *list);
 
 /* The JSON has the clusters also after a failure, because they tell which one is the cause. */
-static int maintenance_run(struct cli *cli, maintenance_work *work,
-                           const struct local_clusters *list)
+[[nodiscard]] static int maintenance_run(struct cli *cli, maintenance_work *work,
+                                         const struct local_clusters *list)
 {
     struct json j;
     struct maintenance m = {.dir = cli->dir,
@@ -29,29 +29,31 @@ static int maintenance_run(struct cli *cli, maintenance_work *work,
     return rv;
 }
 
-static int maintenance_of_all(struct cli *cli, const char *command, maintenance_work *work)
+[[nodiscard]] static int maintenance_of_all(struct cli *cli, const char *command,
+                                            maintenance_work *work)
 {
     LOCAL_CLUSTERS(list);
     int rv = cli_read_machine(cli, command, &list);
     return rv ? rv : maintenance_run(cli, work, &list);
 }
 
-int cmd_drain(struct cli *cli)
+[[nodiscard]] int cmd_drain(struct cli *cli)
 {
     return maintenance_of_all(cli, "drain", machine_drain);
 }
 
-int cmd_undrain(struct cli *cli)
+[[nodiscard]] int cmd_undrain(struct cli *cli)
 {
     return maintenance_of_all(cli, "undrain", machine_undrain);
 }
 
-static int restart_first(const struct maintenance *m, const struct local_clusters *list)
+[[nodiscard]] static int restart_first(const struct maintenance *m,
+                                       const struct local_clusters *list)
 {
     return machine_restart_one(m, list->all);
 }
 
-int cmd_restart(struct cli *cli)
+[[nodiscard]] int cmd_restart(struct cli *cli)
 {
     LOCAL_CLUSTERS(list);
     struct errmsg em;

@@ -32,7 +32,7 @@ constexpr int TRANSFER_S = 10; /* wait this long for the new leader */
 constexpr int TRANSFER_LOOK_US = 20000; /* pause between two questions for it */
 constexpr int TEXT_SIZE = 700;
 
-int cmd_member_list(struct cli *cli)
+[[nodiscard]] int cmd_member_list(struct cli *cli)
 {
     LOCAL_RESULT(r);
     int rv = node_query(&cli->node, "SHOW CLUSTER MEMBERS", &r);
@@ -156,7 +156,8 @@ void cli_check_new_voter(struct cli *cli, const char *id)
     }
 }
 
-static int member_watch(struct cli *cli, const char *id, const struct member_change *change)
+[[nodiscard]] static int member_watch(struct cli *cli, const char *id,
+                                      const struct member_change *change)
 {
     unsigned wait = cli->options.member.wait;
     char done[TEXT_SIZE];
@@ -234,7 +235,7 @@ static void member_tell_remains(struct cli *cli, const char *address)
     buf_printf(&cli->out, MSG_LEFT_ON_MACHINE, cli->words[0], address);
 }
 
-static int member_change(struct cli *cli, struct member_change change)
+[[nodiscard]] static int member_change(struct cli *cli, struct member_change change)
 {
     const char *id = cli->words[0];
     bool dry_run = cli->options.run.dry_run;
@@ -279,7 +280,7 @@ static int member_change(struct cli *cli, struct member_change change)
     return OUTCOME_OK;
 }
 
-int cmd_member_add(struct cli *cli)
+[[nodiscard]] int cmd_member_add(struct cli *cli)
 {
     if (cli->options.member.standby) {
         return member_change(cli, (struct member_change){"ADD", "standby", "a standby", true});
@@ -287,7 +288,7 @@ int cmd_member_add(struct cli *cli)
     return member_change(cli, (struct member_change){"ADD", "voter", "a voter", true});
 }
 
-int cmd_member_replace(struct cli *cli)
+[[nodiscard]] int cmd_member_replace(struct cli *cli)
 {
     LOCAL_RESULT(r);
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &r);
@@ -304,7 +305,7 @@ int cmd_member_replace(struct cli *cli)
     return rv;
 }
 
-int cmd_member_remove(struct cli *cli)
+[[nodiscard]] int cmd_member_remove(struct cli *cli)
 {
     LOCAL_RESULT(members);
     (void)node_try(&cli->node, "SHOW CLUSTER MEMBERS", &members);
@@ -319,7 +320,7 @@ int cmd_member_remove(struct cli *cli)
     return rv;
 }
 
-int cmd_member_set(struct cli *cli)
+[[nodiscard]] int cmd_member_set(struct cli *cli)
 {
     const char *role = cli->options.member.role;
     if (role && !strcmp(role, "voter")) {
@@ -378,7 +379,7 @@ static void member_print_leader(struct cli *cli, const char *id)
     json_end(&j, '}');
 }
 
-int cmd_member_accept_loss(struct cli *cli)
+[[nodiscard]] int cmd_member_accept_loss(struct cli *cli)
 {
     int rv = cli_change(cli, "ALTER NODE ACCEPT LOSS DRY RUN");
     if (rv || cli->options.run.dry_run) {
@@ -392,7 +393,7 @@ int cmd_member_accept_loss(struct cli *cli)
                     "This node votes again; holdfast status shows the result.");
 }
 
-int cmd_member_lead(struct cli *cli)
+[[nodiscard]] int cmd_member_lead(struct cli *cli)
 {
     LOCAL_RESULT(r);
     char sql[64] = "ALTER CLUSTER LEADER", before[24], now[24];

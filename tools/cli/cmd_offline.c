@@ -4,7 +4,7 @@
 
 #include "tools/common/client/holdfastd.h"
 
-int cmd_recover(struct cli *cli)
+[[nodiscard]] int cmd_recover(struct cli *cli)
 {
     if (!cli->options.recover.data_dir || !cli->options.recover.force_new_cluster) {
         return report_usage(
@@ -19,7 +19,7 @@ int cmd_recover(struct cli *cli)
     return holdfastd_exec("recover", args);
 }
 
-int cmd_debug(struct cli *cli)
+[[nodiscard]] int cmd_debug(struct cli *cli)
 {
     const char *args[] = {"holdfastd", "--inspect", cli->words[0], nullptr};
     return holdfastd_exec("debug", args);

@@ -55,7 +55,7 @@ static void procedure_take_candidates(const struct cli *cli, struct candidate_op
     options->best = cli->nwords != 1;
 }
 
-int cmd_source_protect(struct cli *cli)
+[[nodiscard]] int cmd_source_protect(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.protect.address = cli->words[0];
@@ -63,21 +63,21 @@ int cmd_source_protect(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_release(struct cli *cli)
+[[nodiscard]] int cmd_source_release(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     release_source(r, cli->nwords ? cli->words[0] : nullptr);
     return procedure_end(cli, r);
 }
 
-int cmd_source_stop(struct cli *cli)
+[[nodiscard]] int cmd_source_stop(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     stop_following(r);
     return procedure_end(cli, r);
 }
 
-int cmd_server_clear(struct cli *cli)
+[[nodiscard]] int cmd_server_clear(struct cli *cli)
 {
     unsigned long server_id = 0;
     if (strcmp(cli->words[0], "0") != 0 &&
@@ -90,7 +90,7 @@ int cmd_server_clear(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-static int procedure_drill(struct cli *cli)
+[[nodiscard]] static int procedure_drill(struct cli *cli)
 {
     const struct run_options *o = &cli->options.run;
     if (cli->nwords || o->user || o->password_file || o->via || o->wait || o->waive ||
@@ -103,7 +103,7 @@ static int procedure_drill(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_switchover(struct cli *cli)
+[[nodiscard]] int cmd_switchover(struct cli *cli)
 {
     if (cli->options.drill) {
         return procedure_drill(cli);
@@ -125,7 +125,7 @@ int cmd_switchover(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_failover(struct cli *cli)
+[[nodiscard]] int cmd_failover(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     procedure_take_candidates(cli, &cli->options.failover.candidate);
@@ -133,14 +133,14 @@ int cmd_failover(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_resume(struct cli *cli)
+[[nodiscard]] int cmd_source_resume(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     resume_change(r);
     return procedure_end(cli, r);
 }
 
-int cmd_source_manage(struct cli *cli)
+[[nodiscard]] int cmd_source_manage(struct cli *cli)
 {
     if (cli->options.manage.automatic && cli->options.manage.manual) {
         return report_usage("source manage: --auto and --manual are mutually exclusive");
@@ -151,14 +151,14 @@ int cmd_source_manage(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_unmanage(struct cli *cli)
+[[nodiscard]] int cmd_source_unmanage(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     unmanage_source(r);
     return procedure_end(cli, r);
 }
 
-int cmd_replica_set(struct cli *cli)
+[[nodiscard]] int cmd_replica_set(struct cli *cli)
 {
     struct manage_options *options = &cli->options.manage;
     if (options->candidate && options->no_candidate) {
@@ -173,14 +173,14 @@ int cmd_replica_set(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_replica_remove(struct cli *cli)
+[[nodiscard]] int cmd_replica_remove(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     remove_candidates(r, procedure_servers(cli));
     return procedure_end(cli, r);
 }
 
-int cmd_source_repair(struct cli *cli)
+[[nodiscard]] int cmd_source_repair(struct cli *cli)
 {
     static const char *const names[] = {[ACCOUNT_KEEP] = "keep",
                                         [ACCOUNT_CREATE] = "create",
@@ -198,7 +198,7 @@ int cmd_source_repair(struct cli *cli)
 
 /* The secret comes first, because a holder of the old one could join the cluster and read the new
  * passwords. The archive's key comes last, because a backup host's old password would reveal it. */
-int cmd_rotate_all(struct cli *cli)
+[[nodiscard]] int cmd_rotate_all(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     const char *new_key_file = cli->nwords ? cli->words[0] : nullptr;
@@ -223,21 +223,21 @@ int cmd_rotate_all(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_rotate_secret(struct cli *cli)
+[[nodiscard]] int cmd_rotate_secret(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     rotate_secret(r);
     return procedure_end(cli, r);
 }
 
-int cmd_rotate_certificates(struct cli *cli)
+[[nodiscard]] int cmd_rotate_certificates(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     rotate_certificates(r);
     return procedure_end(cli, r);
 }
 
-int cmd_rotate_accounts(struct cli *cli)
+[[nodiscard]] int cmd_rotate_accounts(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     server_prepare_login(r, (struct server_list){.n = 0});
@@ -245,21 +245,21 @@ int cmd_rotate_accounts(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_source_reopen(struct cli *cli)
+[[nodiscard]] int cmd_source_reopen(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     reopen_source(r);
     return procedure_end(cli, r);
 }
 
-int cmd_replica_watch(struct cli *cli)
+[[nodiscard]] int cmd_replica_watch(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     watch_replicas(r);
     return procedure_end(cli, r);
 }
 
-int cmd_replica_move(struct cli *cli)
+[[nodiscard]] int cmd_replica_move(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.move.named = procedure_servers(cli);
@@ -271,7 +271,7 @@ int cmd_replica_move(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_replica_add(struct cli *cli)
+[[nodiscard]] int cmd_replica_add(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.add.address = cli->words[0];
@@ -281,7 +281,7 @@ int cmd_replica_add(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_verify_replicas(struct cli *cli)
+[[nodiscard]] int cmd_verify_replicas(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.compare.named = procedure_servers(cli);
@@ -291,14 +291,14 @@ int cmd_verify_replicas(struct cli *cli)
     return rv || is_equal ? rv : OUTCOME_FAILED;
 }
 
-int cmd_replica_waive(struct cli *cli)
+[[nodiscard]] int cmd_replica_waive(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     results_waive(r, cli->words[0], cli->options.compare.tables);
     return procedure_end(cli, r);
 }
 
-int cmd_gate_rewind(struct cli *cli)
+[[nodiscard]] int cmd_gate_rewind(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     if (cli->options.rewind.data_dir) {
@@ -310,7 +310,7 @@ int cmd_gate_rewind(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_replica_rejoin(struct cli *cli)
+[[nodiscard]] int cmd_replica_rejoin(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     cli->options.rejoin.named = procedure_servers(cli);
@@ -319,14 +319,14 @@ int cmd_replica_rejoin(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_replica_fill(struct cli *cli)
+[[nodiscard]] int cmd_replica_fill(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     fill_gtids(r, procedure_servers(cli));
     return procedure_end(cli, r);
 }
 
-int cmd_restore(struct cli *cli)
+[[nodiscard]] int cmd_restore(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct restore_options *o = &cli->options.restore;
@@ -348,7 +348,7 @@ int cmd_restore(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_compensate(struct cli *cli)
+[[nodiscard]] int cmd_compensate(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     compensate_servers(r, procedure_servers(cli));
@@ -379,7 +379,7 @@ static struct run *procedure_begin_service(struct cli *cli)
     return procedure_begin(cli);
 }
 
-int cmd_gate_run(struct cli *cli)
+[[nodiscard]] int cmd_gate_run(struct cli *cli)
 {
     struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_find_server(cli, r);
@@ -391,7 +391,7 @@ int cmd_gate_run(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_rebuild(struct cli *cli)
+[[nodiscard]] int cmd_gate_rebuild(struct cli *cli)
 {
     struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_find_server(cli, r);
@@ -401,7 +401,7 @@ int cmd_gate_rebuild(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_guard(struct cli *cli)
+[[nodiscard]] int cmd_gate_guard(struct cli *cli)
 {
     struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -411,7 +411,7 @@ int cmd_gate_guard(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_leave(struct cli *cli)
+[[nodiscard]] int cmd_gate_leave(struct cli *cli)
 {
     struct run *r = procedure_begin_service(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -421,7 +421,7 @@ int cmd_gate_leave(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_options(struct cli *cli)
+[[nodiscard]] int cmd_gate_options(struct cli *cli)
 {
     bool has_stopped = !strcmp(cli->words[0], "stopped");
     bool is_upgraded = !strcmp(cli->words[0], "upgraded");
@@ -439,7 +439,7 @@ int cmd_gate_options(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_override(struct cli *cli)
+[[nodiscard]] int cmd_gate_override(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     struct local_server *s = procedure_enter_server(cli, r);
@@ -452,7 +452,7 @@ int cmd_gate_override(struct cli *cli)
     return procedure_end(cli, r);
 }
 
-int cmd_gate_install(struct cli *cli)
+[[nodiscard]] int cmd_gate_install(struct cli *cli)
 {
     struct token token;
     if (cli->dir && cli->options.gate.unit) {
@@ -478,7 +478,7 @@ static void procedure_use_credentials(void *cli, const char *path)
     args_use_file(cli, path);
 }
 
-int cmd_gate_uninstall(struct cli *cli)
+[[nodiscard]] int cmd_gate_uninstall(struct cli *cli)
 {
     if (cli->dir) {
         return report_usage(

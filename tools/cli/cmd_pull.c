@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-int cmd_archive_pull(struct cli *cli)
+[[nodiscard]] int cmd_archive_pull(struct cli *cli)
 {
     struct archive_access access = cli->options.archive.access;
     const char *data_dir = cli->options.pull.data_dir, *size = cli->options.pull.cache_size;

@@ -50,7 +50,7 @@ static const struct topology_item NOT_OBSERVED = {.version = "",
 
 /* ---- joining the answers ---- */
 
-static int listing_read(struct cli *cli, struct server_listing *l)
+[[nodiscard]] static int listing_read(struct cli *cli, struct server_listing *l)
 {
     LOCAL_RESULT(status);
     const char *leader;
@@ -368,7 +368,7 @@ static void listing_put_text(struct buf *b, const struct server_listing *l)
     }
 }
 
-int cmd_server_list(struct cli *cli)
+[[nodiscard]] int cmd_server_list(struct cli *cli)
 {
     if (cli->options.server_list.dsn_table || cli->options.server_list.hosts) {
         return cli_list_replica_hosts(cli);

@@ -1,7 +1,7 @@
 /* cmd_server_trust.c: `holdfast server trust`: replaces the pinned key of a database server. */
 #include "tools/cli/cli.h"
 
-int cmd_server_trust(struct cli *cli)
+[[nodiscard]] int cmd_server_trust(struct cli *cli)
 {
     LOCAL_BUF(sql, RUN_TEXT_MAX);
     bool has_key = cli->nwords > 1;

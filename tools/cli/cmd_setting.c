@@ -14,14 +14,14 @@
     "If its host crashes, a candidate takes over, and the old source is recovered from the cluster's binlog."
 /* clang-format on */
 
-int cmd_setting_list(struct cli *cli)
+[[nodiscard]] int cmd_setting_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW SETTINGS", "This node has no settings.");
 }
 
 /* The leader checks the requirements of a recovery only while the setting is on. It does not relax
  * the source before that, so the setting can still be withdrawn. */
-static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
+[[nodiscard]] static int setting_enable_cluster_durability(struct cli *cli, const char *sql)
 {
     constexpr int CHECK_S = 20;
     LOCAL_RESULT(r);
@@ -57,7 +57,7 @@ static void setting_prepare_leaving_managed(struct cli *cli)
     (void)run_end(&r, &cli->out);
 }
 
-int cmd_pause(struct cli *cli)
+[[nodiscard]] int cmd_pause(struct cli *cli)
 {
     const char *duration = cli->nwords ? cli->words[0] : "1h";
     uint64_t seconds = 0;
@@ -72,7 +72,7 @@ int cmd_pause(struct cli *cli)
     return cli_done(cli, cli_change(cli, sql), seconds ? done : "The pause has ended.");
 }
 
-int cmd_setting_set(struct cli *cli)
+[[nodiscard]] int cmd_setting_set(struct cli *cli)
 {
     const char *text = cli->words[0], *value = strchr(text, '=');
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";

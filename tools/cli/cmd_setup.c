@@ -70,7 +70,7 @@ static void setup_print(struct cli *cli, const struct setup_result *r)
     }
 }
 
-int cmd_init(struct cli *cli)
+[[nodiscard]] int cmd_init(struct cli *cli)
 {
     struct setup_result result;
     struct token_wish wish;
@@ -97,7 +97,7 @@ int cmd_init(struct cli *cli)
     return rv;
 }
 
-int cmd_join(struct cli *cli)
+[[nodiscard]] int cmd_join(struct cli *cli)
 {
     struct setup_result result;
     int rv = setup_join(setup_options_of(cli), cli->words[0],

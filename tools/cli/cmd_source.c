@@ -52,7 +52,7 @@ constexpr int ACKNOWLEDGE = NKEYS - 2;
 constexpr int START = NKEYS - 1;
 
 /* Finds the key of an argument. *value: the text after the '='. */
-static int source_find_key(const char *word, size_t *key, const char **value)
+[[nodiscard]] static int source_find_key(const char *word, size_t *key, const char **value)
 {
     const char *equals = strchr(word, '=');
     size_t n = equals ? (size_t)(equals - word) : strlen(word);
@@ -71,7 +71,7 @@ static int source_find_key(const char *word, size_t *key, const char **value)
         (int)n, word);
 }
 
-static int source_check_value(enum key_kind kind, const char *value)
+[[nodiscard]] static int source_check_value(enum key_kind kind, const char *value)
 {
     enum tls_mode mode;
     struct compress_choice compression;
@@ -102,7 +102,7 @@ static int source_check_value(enum key_kind kind, const char *value)
     return OUTCOME_OK;
 }
 
-static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
+[[nodiscard]] static int source_read_keys(const struct cli *cli, const char *values[NKEYS])
 {
     for (size_t i = 0; i < cli->nwords; i++) {
         size_t key = 0;
@@ -140,7 +140,7 @@ static void source_put_change(struct buf *sql, const char *const values[NKEYS])
     }
 }
 
-static int source_set_link(struct cli *cli, const char *values[NKEYS])
+[[nodiscard]] static int source_set_link(struct cli *cli, const char *values[NKEYS])
 {
     LOCAL_SECRET(sql, SQL_MAX);
     char password[PASSWORD_SIZE] = "";
@@ -158,7 +158,7 @@ static int source_set_link(struct cli *cli, const char *values[NKEYS])
     return cli_change(cli, buf_cstr(&sql));
 }
 
-int cmd_source_set(struct cli *cli)
+[[nodiscard]] int cmd_source_set(struct cli *cli)
 {
     const char *values[NKEYS] = {nullptr};
     int rv = source_read_keys(cli, values);
@@ -173,13 +173,13 @@ int cmd_source_set(struct cli *cli)
             : "The login is changed; the next connection to the source uses it.");
 }
 
-int cmd_source_start(struct cli *cli)
+[[nodiscard]] int cmd_source_start(struct cli *cli)
 {
     return cli_done(cli, cli_change(cli, "START REPLICA"),
                     "The cluster starts following the source. To see the state: holdfast status");
 }
 
-int cmd_source_reset(struct cli *cli)
+[[nodiscard]] int cmd_source_reset(struct cli *cli)
 {
     constexpr int RESET_MAX = 4096;
     LOCAL_BUF(sql, RESET_MAX);
@@ -197,7 +197,7 @@ int cmd_source_reset(struct cli *cli)
 
 /* ---- show ---- */
 
-int cmd_source_show(struct cli *cli)
+[[nodiscard]] int cmd_source_show(struct cli *cli)
 {
     LOCAL_RESULT(status);
     LOCAL_RESULT(replica);

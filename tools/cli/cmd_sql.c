@@ -6,7 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
-static int sql_read_stdin(struct buf *sql)
+[[nodiscard]] static int sql_read_stdin(struct buf *sql)
 {
     int rv = input_read_all(STDIN_FILENO, sql);
     if (rv) {
@@ -18,7 +18,7 @@ static int sql_read_stdin(struct buf *sql)
                : OUTCOME_OK;
 }
 
-static int sql_read_statement(const struct cli *cli, struct buf *sql)
+[[nodiscard]] static int sql_read_statement(const struct cli *cli, struct buf *sql)
 {
     if (cli->nwords == 1 && strcmp(cli->words[0], "-") == 0) {
         return sql_read_stdin(sql);
@@ -68,7 +68,7 @@ static void sql_json_result(struct buf *b, const struct result *r)
     json_end(&j, '}');
 }
 
-int cmd_sql(struct cli *cli)
+[[nodiscard]] int cmd_sql(struct cli *cli)
 {
     LOCAL_SECRET(sql, CLI_STATEMENT_MAX);
     LOCAL_RESULT(r);

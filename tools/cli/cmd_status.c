@@ -17,7 +17,7 @@
 
 /* The database server's user owns the file, and so decides which other files and addresses it
  * names. Root therefore becomes that user first. */
-static int status_use_gate(struct cli *cli, const char *path)
+[[nodiscard]] static int status_use_gate(struct cli *cli, const char *path)
 {
     struct errmsg em;
     LOCAL_BUF(list, NODE_LIST_MAX);
@@ -45,7 +45,7 @@ static int status_use_gate(struct cli *cli, const char *path)
 
 /* A database host has no node, but its gate has an account on the nodes. `gate install` writes it
  * to one of two places, with and without systemd. */
-static int status_find_gate(struct cli *cli)
+[[nodiscard]] static int status_find_gate(struct cli *cli)
 {
     LOCAL_CLUSTERS(list);
     const char *dir = local_clusters_dir(cli->dir), *socket = cli->node.addrs[0].host;
@@ -70,7 +70,7 @@ static int status_find_gate(struct cli *cli)
     return rv;
 }
 
-static int status_show_all(struct cli *cli, enum status_form form)
+[[nodiscard]] static int status_show_all(struct cli *cli, enum status_form form)
 {
     LOCAL_CLUSTERS(list);
     int rv = cli_read_machine(cli, "status --all", &list);
@@ -82,7 +82,7 @@ static int status_show_all(struct cli *cli, enum status_form form)
     return form == STATUS_AS_CHECK ? (int)worst : OUTCOME_OK;
 }
 
-int cmd_status(struct cli *cli)
+[[nodiscard]] int cmd_status(struct cli *cli)
 {
     enum status_form form = cli->options.status.check ? STATUS_AS_CHECK
                             : cli->json               ? STATUS_AS_JSON

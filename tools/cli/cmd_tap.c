@@ -1,7 +1,7 @@
 /* cmd_tap.c: `holdfast tap`, which needs no node. tools/tap does the work. */
 #include "tools/cli/cli.h"
 
-int cmd_tap(struct cli *cli)
+[[nodiscard]] int cmd_tap(struct cli *cli)
 {
     return tap_run(cli->words[0], cli->words[1], &cli->options.tap);
 }

@@ -59,7 +59,7 @@ void cli_print_token(struct cli *cli, const struct token_wish *wish, const struc
         wish->uses == 1 ? "" : "s", wish->lifetime, unit, made->id);
 }
 
-int cmd_token_create(struct cli *cli)
+[[nodiscard]] int cmd_token_create(struct cli *cli)
 {
     struct token_wish wish;
     struct new_token made;
@@ -76,12 +76,12 @@ int cmd_token_create(struct cli *cli)
     return rv;
 }
 
-int cmd_token_list(struct cli *cli)
+[[nodiscard]] int cmd_token_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW TOKENS", "There are no tokens. To make one: holdfast token create");
 }
 
-int cmd_token_revoke(struct cli *cli)
+[[nodiscard]] int cmd_token_revoke(struct cli *cli)
 {
     struct token token;
     LOCAL_BUF(sql, CLI_STATEMENT_MAX);

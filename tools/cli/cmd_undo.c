@@ -1,7 +1,7 @@
 /* cmd_undo.c: `holdfast undo`. The work is in tools/rows/undo. */
 #include "tools/cli/cli.h"
 
-static int undo_check_options(const struct cli *cli)
+[[nodiscard]] static int undo_check_options(const struct cli *cli)
 {
     const struct undo_options *options = &cli->options.undo;
     if (options->sql && (options->apply || cli->json)) {
@@ -14,7 +14,7 @@ static int undo_check_options(const struct cli *cli)
 }
 
 /* The JSON has the conflicts and the reason of a refusal, so it is also printed after a failure. */
-int cmd_undo(struct cli *cli)
+[[nodiscard]] int cmd_undo(struct cli *cli)
 {
     static struct run run;
     struct undo_options *options = &cli->options.undo;

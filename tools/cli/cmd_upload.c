@@ -9,7 +9,7 @@
 
 constexpr int TITLE_WIDTH = 20;
 
-int cmd_archive_set(struct cli *cli)
+[[nodiscard]] int cmd_archive_set(struct cli *cli)
 {
     struct set_options *options = &cli->options.upload.set;
     struct archive_access access = cli->options.archive.access;
@@ -29,7 +29,7 @@ int cmd_archive_set(struct cli *cli)
     return rv;
 }
 
-int cmd_rotate_archive_key(struct cli *cli)
+[[nodiscard]] int cmd_rotate_archive_key(struct cli *cli)
 {
     struct run *r = procedure_begin(cli);
     rotate_archive_key(r, cli->options.archive.access.key_file, cli->words[0]);
@@ -95,7 +95,7 @@ static void show_archive_text(struct buf *out, const struct result *archive,
     }
 }
 
-int cmd_archive_show(struct cli *cli)
+[[nodiscard]] int cmd_archive_show(struct cli *cli)
 {
     LOCAL_RESULT(archive);
     LOCAL_RESULT(members);
@@ -112,7 +112,7 @@ int cmd_archive_show(struct cli *cli)
     return OUTCOME_OK;
 }
 
-int cmd_archive_off(struct cli *cli)
+[[nodiscard]] int cmd_archive_off(struct cli *cli)
 {
     LOCAL_RESULT(archive);
     int rv = node_query(&cli->node, "SHOW ARCHIVE", &archive);
@@ -130,7 +130,7 @@ int cmd_archive_off(struct cli *cli)
                     url[0] ? "Archiving is off. The objects stay." : "There is no archive.");
 }
 
-int cmd_archive_push(struct cli *cli)
+[[nodiscard]] int cmd_archive_push(struct cli *cli)
 {
     const char *data_dir = cli->options.upload.data_dir;
     return data_dir ? upload_push(&cli->node, data_dir)

@@ -48,7 +48,7 @@ struct account_name {
     const char *host; /* "%": none was given */
 };
 
-static int user_read_name(const char *text, struct account_name *account)
+[[nodiscard]] static int user_read_name(const char *text, struct account_name *account)
 {
     const char *at = strrchr(text, '@');
     size_t n = at ? (size_t)(at - text) : strlen(text);
@@ -67,7 +67,7 @@ static int user_read_name(const char *text, struct account_name *account)
 }
 
 /* *grants: one bit for each element of ROLES. */
-static int user_read_roles(const char *text, unsigned *grants)
+[[nodiscard]] static int user_read_roles(const char *text, unsigned *grants)
 {
     char *list = mem_str(text ? text : "replica"), *next = list, *one;
     int rv = OUTCOME_OK;
@@ -90,8 +90,9 @@ static int user_read_roles(const char *text, unsigned *grants)
 
 /* Runs a statement about an account. `verb`: the text before the name. `plugin` and `password` may
  * be NULL. `options`: the text at its end. */
-static int user_run_statement(struct cli *cli, const char *verb, const struct account_name *account,
-                              const char *plugin, const char *password, const char *options)
+[[nodiscard]] static int user_run_statement(struct cli *cli, const char *verb,
+                                            const struct account_name *account, const char *plugin,
+                                            const char *password, const char *options)
 {
     LOCAL_SECRET(sql, SQL_MAX);
     buf_printf(&sql, "%s ", verb);
@@ -106,7 +107,8 @@ static int user_run_statement(struct cli *cli, const char *verb, const struct ac
     return cli_change(cli, buf_cstr(&sql));
 }
 
-static int user_grant_roles(struct cli *cli, const struct account_name *account, unsigned grants)
+[[nodiscard]] static int user_grant_roles(struct cli *cli, const struct account_name *account,
+                                          unsigned grants)
 {
     LOCAL_BUF(verb, 128);
     for (size_t i = 0; i < NROLES; i++) {
@@ -119,7 +121,7 @@ static int user_grant_roles(struct cli *cli, const struct account_name *account,
 }
 
 /* Reads --auth. *plugin: NULL: the node's setting default_auth decides. */
-static int user_read_auth(const struct cli *cli, const char **plugin)
+[[nodiscard]] static int user_read_auth(const struct cli *cli, const char **plugin)
 {
     *plugin = cli->options.user.auth && strcmp(cli->options.user.auth, "default") != 0
                   ? cli->options.user.auth
@@ -132,7 +134,7 @@ static int user_read_auth(const struct cli *cli, const char **plugin)
                      *plugin);
 }
 
-static int user_read_hold(const struct cli *cli, struct buf *sql)
+[[nodiscard]] static int user_read_hold(const struct cli *cli, struct buf *sql)
 {
     const char *hold = cli->options.user.hold, *max = cli->options.user.hold_max;
     uint64_t seconds = 0, bytes = 0;
@@ -152,7 +154,7 @@ static int user_read_hold(const struct cli *cli, struct buf *sql)
 }
 
 /* Turns the options that `user add` and `user set` share into the end of their statement. */
-static int user_read_options(const struct cli *cli, struct buf *sql)
+[[nodiscard]] static int user_read_options(const struct cli *cli, struct buf *sql)
 {
     const char *tables = cli->options.user.tables;
     struct errmsg em;
@@ -196,8 +198,8 @@ static void user_warn_of_statements(struct cli *cli)
 }
 
 /* A new account is refused. One that exists may be in use, so it only gets a warning. */
-static int user_check_relay(struct cli *cli, const struct account_name *account,
-                            const char password[PASSWORD_SIZE], bool is_new)
+[[nodiscard]] static int user_check_relay(struct cli *cli, const struct account_name *account,
+                                          const char password[PASSWORD_SIZE], bool is_new)
 {
     struct run r;
     run_begin(&r, &cli->node, &(struct run_options){.user = account->name});
@@ -215,8 +217,9 @@ static int user_check_relay(struct cli *cli, const struct account_name *account,
 
 /* Asks for a password, and runs the statement with it. Connects first, so that nobody types a
  * password in vain. */
-static int user_set_password(struct cli *cli, const char *verb, const struct account_name *account,
-                             const char *plugin, const char *options)
+[[nodiscard]] static int user_set_password(struct cli *cli, const char *verb,
+                                           const struct account_name *account, const char *plugin,
+                                           const char *options)
 {
     char password[PASSWORD_SIZE] = "", prompt[128];
     struct errmsg em;
@@ -234,12 +237,12 @@ static int user_set_password(struct cli *cli, const char *verb, const struct acc
     return rv;
 }
 
-int cmd_user_list(struct cli *cli)
+[[nodiscard]] int cmd_user_list(struct cli *cli)
 {
     return cli_list(cli, "SHOW USERS", "There are no accounts (holdfast user add NAME).");
 }
 
-int cmd_user_add(struct cli *cli)
+[[nodiscard]] int cmd_user_add(struct cli *cli)
 {
     struct account_name account;
     unsigned grants;
@@ -272,7 +275,7 @@ int cmd_user_add(struct cli *cli)
     return cli_done(cli, rv, "The account was created.");
 }
 
-int cmd_user_set(struct cli *cli)
+[[nodiscard]] int cmd_user_set(struct cli *cli)
 {
     struct account_name account;
     LOCAL_BUF(options, SQL_MAX / 2);
@@ -310,7 +313,7 @@ static void user_warn_replicas(struct cli *cli, const struct account_name *accou
     }
 }
 
-int cmd_user_passwd(struct cli *cli)
+[[nodiscard]] int cmd_user_passwd(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
@@ -324,7 +327,7 @@ int cmd_user_passwd(struct cli *cli)
     return cli_done(cli, rv, "The password was changed.");
 }
 
-int cmd_user_drop(struct cli *cli)
+[[nodiscard]] int cmd_user_drop(struct cli *cli)
 {
     struct account_name account;
     int rv = user_read_name(cli->words[0], &account);
@@ -332,13 +335,13 @@ int cmd_user_drop(struct cli *cli)
     return cli_done(cli, rv, "The account was removed.");
 }
 
-int cmd_user_holds(struct cli *cli)
+[[nodiscard]] int cmd_user_holds(struct cli *cli)
 {
     return cli_list(cli, "SHOW HOLDS",
                     "No account holds files (holdfast user set NAME --hold 7d).");
 }
 
-int cmd_user_release(struct cli *cli)
+[[nodiscard]] int cmd_user_release(struct cli *cli)
 {
     struct account_name account;
     unsigned long server_id = 0;

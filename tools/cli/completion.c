@@ -209,7 +209,7 @@ static void completion_put_zsh_script(struct buf *b)
         "if [ \"${funcstack[1]}\" = _holdfast ]; then _holdfast \"$@\"; else compdef _holdfast holdfast; fi\n");
 }
 
-int cmd_completion(struct cli *cli)
+[[nodiscard]] int cmd_completion(struct cli *cli)
 {
     const char *shell = cli->words[0];
     if (strcmp(shell, "bash") == 0) {

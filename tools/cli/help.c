@@ -223,7 +223,7 @@ void help_group(struct buf *b, const char *word)
     }
 }
 
-int cmd_help(struct cli *cli)
+[[nodiscard]] int cmd_help(struct cli *cli)
 {
     size_t used = 0;
     if (cli->options.mdoc) {

@@ -21,7 +21,7 @@
 constexpr int OUT_MAX = 256 << 20; /* max bytes of the output */
 constexpr int FAILED_CHECKS_MAX = 3;
 
-static int main_find_password(struct cli *cli)
+[[nodiscard]] static int main_find_password(struct cli *cli)
 {
     for (size_t i = 0; cli->command->flags & COMMAND_READS_GTIDS && i < cli->nwords; i++) {
         if (strcmp(cli->words[i], "-") == 0) {
@@ -52,7 +52,7 @@ static int main_wrong_usage(const struct cli *cli, int rv)
     return rv == OUTCOME_USAGE && cli->options.status.check ? CHECK_IS_UNKNOWN : rv;
 }
 
-static int main_run_command(struct cli *cli)
+[[nodiscard]] static int main_run_command(struct cli *cli)
 {
     if (cli->version) {
         buf_str(&cli->out, "holdfast " HOLDFAST_VERSION "\n");

@@ -23,21 +23,22 @@ static void *option_member(struct cli *cli, const struct option_row *row)
     return (char *)cli + row->member;
 }
 
-int option_set_text(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_text(struct cli *cli, const struct option_row *row, const char *value)
 {
     *(const char **)option_member(cli, row) = value;
     return OUTCOME_OK;
 }
 
-int option_set_flag(struct cli *cli, const struct option_row *row, const char *)
+[[nodiscard]] int option_set_flag(struct cli *cli, const struct option_row *row, const char *)
 {
     *(bool *)option_member(cli, row) = true;
     return OUTCOME_OK;
 }
 
 /* Reads the value of an option that is a number from 1 to `max`. */
-static int option_set_number(const struct option_row *row, const char *what, const char *value,
-                             unsigned long max, unsigned long *number)
+[[nodiscard]] static int option_set_number(const struct option_row *row, const char *what,
+                                           const char *value, unsigned long max,
+                                           unsigned long *number)
 {
     return input_read_number(value, max, number)
                ? report_usage("--%s: invalid %s '%s' (1-%lu)", row->name, what, value, max)
@@ -45,8 +46,8 @@ static int option_set_number(const struct option_row *row, const char *what, con
 }
 
 /* Reads a length of time, from 1 to `max` seconds. */
-static int option_read_duration(const struct option_row *row, const char *value, unsigned max,
-                                unsigned *seconds)
+[[nodiscard]] static int option_read_duration(const struct option_row *row, const char *value,
+                                              unsigned max, unsigned *seconds)
 {
     uint64_t number;
     if (!units_parse_duration(value, &number) || number < 1 || number > max) {
@@ -57,30 +58,34 @@ static int option_read_duration(const struct option_row *row, const char *value,
     return OUTCOME_OK;
 }
 
-int option_set_seconds(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_seconds(struct cli *cli, const struct option_row *row,
+                                     const char *value)
 {
     return option_read_duration(row, value, TIMEOUT_MAX, option_member(cli, row));
 }
 
-static int option_set_timeout(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] static int option_set_timeout(struct cli *cli, const struct option_row *row,
+                                            const char *value)
 {
     cli->has_timeout = true;
     return option_set_seconds(cli, row, value);
 }
 
-int option_set_time(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_time(struct cli *cli, const struct option_row *row, const char *value)
 {
     return when_parse(value, time(nullptr), option_member(cli, row))
                ? OUTCOME_OK
                : report_usage("--%s: invalid time '%s'. Give " WHEN_FORMS, row->name, value);
 }
 
-int option_set_min_rows(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_min_rows(struct cli *cli, const struct option_row *row,
+                                      const char *value)
 {
     return option_set_number(row, "number of rows", value, LONG_MAX, &cli->options.find.min_rows);
 }
 
-int option_set_tls_mode(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_tls_mode(struct cli *cli, const struct option_row *row,
+                                      const char *value)
 {
     struct tls_choice *choice = option_member(cli, row);
     choice->has_mode = true;
@@ -91,7 +96,7 @@ int option_set_tls_mode(struct cli *cli, const struct option_row *row, const cha
                : OUTCOME_OK;
 }
 
-int option_add_fact(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_add_fact(struct cli *cli, const struct option_row *row, const char *value)
 {
     char *assumed = cli->options.run.assumed;
     static_assert(sizeof cli->options.run.assumed > 2 * sizeof ALL_FACTS, "room for all facts");
@@ -107,14 +112,16 @@ int option_add_fact(struct cli *cli, const struct option_row *row, const char *v
 }
 
 /* Without this check, `--accept-data-loss --dry-run` would be a real run. */
-int option_set_loss_reason(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_loss_reason(struct cli *cli, const struct option_row *row,
+                                         const char *value)
 {
     cli->options.run.loss_reason = value;
     return value[0] && value[0] != '-' ? OUTCOME_OK
                                        : report_usage("--%s: missing reason", row->name);
 }
 
-static int option_set_port(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] static int option_set_port(struct cli *cli, const struct option_row *row,
+                                         const char *value)
 {
     unsigned long number;
     if (input_read_number(value, UINT16_MAX, &number)) {
@@ -125,7 +132,8 @@ static int option_set_port(struct cli *cli, const struct option_row *row, const 
     return OUTCOME_OK;
 }
 
-static int option_set_password(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] static int option_set_password(struct cli *cli, const struct option_row *row,
+                                             const char *value)
 {
     cli->ask_password = !value;
     cli->has_password = value != nullptr;
@@ -140,7 +148,8 @@ static int option_set_password(struct cli *cli, const struct option_row *row, co
     return OUTCOME_OK;
 }
 
-static int option_set_format(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] static int option_set_format(struct cli *cli, const struct option_row *row,
+                                           const char *value)
 {
     cli->json = strcmp(value, "json") == 0;
     return cli->json || strcmp(value, "table") == 0
@@ -148,37 +157,38 @@ static int option_set_format(struct cli *cli, const struct option_row *row, cons
                : report_usage("--%s: '%s' is neither table nor json", row->name, value);
 }
 
-int option_set_from(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_from(struct cli *cli, const struct option_row *row, const char *value)
 {
     return input_read_number(value, LONG_MAX, &cli->options.events.from)
                ? report_usage("--%s: invalid position '%s'", row->name, value)
                : OUTCOME_OK;
 }
 
-int option_set_limit(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_limit(struct cli *cli, const struct option_row *row, const char *value)
 {
     return option_set_number(row, "number of events", value, EVENTS_MAX,
                              &cli->options.events.limit);
 }
 
-int option_set_batch(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_batch(struct cli *cli, const struct option_row *row, const char *value)
 {
     return option_set_number(row, "number of rows", value, INT_MAX, &cli->options.undo.batch);
 }
 
-int option_set_workers(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_workers(struct cli *cli, const struct option_row *row,
+                                     const char *value)
 {
     constexpr int WORKERS_MAX = 1024;
     return option_set_number(row, "number of appliers", value, WORKERS_MAX,
                              &cli->options.restore.workers);
 }
 
-int option_set_era(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_era(struct cli *cli, const struct option_row *row, const char *value)
 {
     return option_set_number(row, "era", value, LONG_MAX, &cli->options.restore.era);
 }
 
-int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_rate(struct cli *cli, const struct option_row *row, const char *value)
 {
     cli->options.verify.has_rate = true;
     return strcmp(value, "0") != 0 && input_read_number(value, RATE_MAX, &cli->options.verify.rate)
@@ -187,7 +197,8 @@ int option_set_rate(struct cli *cli, const struct option_row *row, const char *v
                : OUTCOME_OK;
 }
 
-int option_set_give_up_after(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_give_up_after(struct cli *cli, const struct option_row *row,
+                                           const char *value)
 {
     constexpr int GIVE_UP_MAX = 4294967; /* seconds; in milliseconds they must fit in 32 bits */
     unsigned seconds = 0;
@@ -198,7 +209,8 @@ int option_set_give_up_after(struct cli *cli, const struct option_row *row, cons
     return rv;
 }
 
-int option_set_priority(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_priority(struct cli *cli, const struct option_row *row,
+                                      const char *value)
 {
     constexpr int PRIORITY_MAX = 1000;
     cli->options.manage.has_priority = true;
@@ -208,17 +220,20 @@ int option_set_priority(struct cli *cli, const struct option_row *row, const cha
                : OUTCOME_OK;
 }
 
-int option_set_percent(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_percent(struct cli *cli, const struct option_row *row,
+                                     const char *value)
 {
     return option_set_number(row, "percentage", value, 100, &cli->options.compare.rate);
 }
 
-int option_set_max_rows(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_max_rows(struct cli *cli, const struct option_row *row,
+                                      const char *value)
 {
     return option_set_number(row, "number", value, INT_MAX, &cli->options.compare.max_rows);
 }
 
-int option_set_result_fd(struct cli *cli, const struct option_row *row, const char *value)
+[[nodiscard]] int option_set_result_fd(struct cli *cli, const struct option_row *row,
+                                       const char *value)
 {
     return option_set_number(row, "file descriptor", value, INT_MAX, &cli->options.result_fd);
 }

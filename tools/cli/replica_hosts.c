@@ -17,7 +17,7 @@ static bool list_takes(const struct topology_item *item)
 }
 
 /* An empty list is an error: with one, a tool would run without waiting for anybody. */
-static int list_check(const struct topology *t)
+[[nodiscard]] static int list_check(const struct topology *t)
 {
     size_t n = 0;
     for (const struct topology_item *item = t->items; item < t->items + t->n; item++) {

@@ -26,7 +26,7 @@ constexpr int ANSWER_S = 5; /* seconds for one look; a node waits 2 s for a memb
 constexpr int GRACE_S = 2;
 
 /* The directory is synced, because the file has to outlast a reboot. */
-static int write_drain_file(const struct maintenance *m, bool drained)
+[[nodiscard]] static int write_drain_file(const struct maintenance *m, bool drained)
 {
     LOCAL_STR(path) = mem_printf("%s/" DRAIN_FILE, local_clusters_dir(m->dir));
     LOCAL_BUF(empty, 1);

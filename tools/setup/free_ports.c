@@ -42,7 +42,8 @@ static int note_named_ports(void *arg, const char *section, const char *key, con
     return 1;
 }
 
-static int read_named_ports(const char *dir, const char *except, struct named_ports *ports)
+[[nodiscard]] static int read_named_ports(const char *dir, const char *except,
+                                          struct named_ports *ports)
 {
     DIR *files = opendir(dir);
     int rv = OUTCOME_OK;
@@ -75,7 +76,7 @@ static bool port_is_ephemeral(unsigned port)
 }
 
 /* Returns 0 or an errno. It binds as holdfastd does. */
-static int port_try_bind(const struct env_addr *addr)
+[[nodiscard]] static int port_try_bind(const struct env_addr *addr)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
     char port[8];
@@ -112,8 +113,8 @@ static bool port_reserve(const struct env_addr *addr)
 }
 
 /* Returns 0, EADDRINUSE, or another errno of bind. */
-static int port_find(const struct named_ports *ports, struct env_addr *addr, unsigned n,
-                     bool may_be_ephemeral)
+[[nodiscard]] static int port_find(const struct named_ports *ports, struct env_addr *addr,
+                                   unsigned n, bool may_be_ephemeral)
 {
     struct env_addr tried = *addr;
     for (unsigned port = addr->port; port < addr->port + n && port <= UINT16_MAX; port++) {

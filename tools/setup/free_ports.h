@@ -11,6 +11,7 @@
 /* Sets addr->port to the first free port from addr->port on. With `exactly`, only that one will do,
  * and it may be one of the kernel's. The port stays reserved until this process ends. `except` is
  * the path of a file whose ports do not count. */
-int free_ports_choose(const char *dir, const char *except, struct env_addr *addr, bool exactly);
+[[nodiscard]] int free_ports_choose(const char *dir, const char *except, struct env_addr *addr,
+                                    bool exactly);
 
 #endif

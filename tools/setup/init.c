@@ -17,7 +17,7 @@
 constexpr int SECRET_BYTES = 32;
 constexpr int RETENTION_DAYS = 30; /* MySQL's default */
 
-static int init_check_repeated(const struct new_node *n)
+[[nodiscard]] static int init_check_repeated(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
     bool asks_itself = c->join.port == c->raft.port && !strcmp(c->join.host, c->raft.host);
@@ -36,7 +36,7 @@ static int init_check_repeated(const struct new_node *n)
     return OUTCOME_OK;
 }
 
-static int init_write_files(struct new_node *n)
+[[nodiscard]] static int init_write_files(struct new_node *n)
 {
     char secret[2 * SECRET_BYTES + 1];
     n->cluster->id = 1;
@@ -50,7 +50,7 @@ static int init_write_files(struct new_node *n)
 }
 
 /* After an interrupted command, somebody may have chosen a retention already. */
-static int init_set_retention(const struct new_node *n, struct node *node)
+[[nodiscard]] static int init_set_retention(const struct new_node *n, struct node *node)
 {
     LOCAL_RESULT(r);
     LOCAL_STR(sql) = mem_printf("SET GLOBAL holdfast_binlog_expire_logs_seconds = %d",

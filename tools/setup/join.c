@@ -70,7 +70,7 @@ static uint16_t join_prefer_port(const struct token_answer *answer, const char *
     return answer->member_port;
 }
 
-static int join_use_token(struct new_node *n, struct joining *j)
+[[nodiscard]] static int join_use_token(struct new_node *n, struct joining *j)
 {
     struct token_request request = {.kind = TOKEN_FOR_NODE, .uses = true};
     (void)hex_read(n->claim, request.claim, sizeof request.claim);
@@ -86,7 +86,7 @@ static int join_use_token(struct new_node *n, struct joining *j)
     return rv;
 }
 
-static int join_write_files(struct new_node *n, struct joining *j)
+[[nodiscard]] static int join_write_files(struct new_node *n, struct joining *j)
 {
     const struct local_cluster *earlier = join_find_earlier(n, &j->token);
     if (earlier) {
@@ -121,7 +121,8 @@ static int join_write_files(struct new_node *n, struct joining *j)
 }
 
 /* A node that was here before may have a member's address and yet belong to another cluster. */
-static int join_check_cluster(const struct new_node *n, struct node *node, const char *cluster_id)
+[[nodiscard]] static int join_check_cluster(const struct new_node *n, struct node *node,
+                                            const char *cluster_id)
 {
     LOCAL_RESULT(r);
     int rv = node_query(node, "SHOW STATUS LIKE 'Holdfast_cluster_id'", &r);

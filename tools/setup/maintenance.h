@@ -19,16 +19,18 @@ struct maintenance {
     struct json *json;
 };
 
-int machine_drain(const struct maintenance *m, const struct local_clusters *list);
-int machine_undrain(const struct maintenance *m, const struct local_clusters *list);
-int machine_restart_all(const struct maintenance *m, const struct local_clusters *list);
-int machine_restart_one(const struct maintenance *m, const struct local_cluster *cluster);
+[[nodiscard]] int machine_drain(const struct maintenance *m, const struct local_clusters *list);
+[[nodiscard]] int machine_undrain(const struct maintenance *m, const struct local_clusters *list);
+[[nodiscard]] int machine_restart_all(const struct maintenance *m,
+                                      const struct local_clusters *list);
+[[nodiscard]] int machine_restart_one(const struct maintenance *m,
+                                      const struct local_cluster *cluster);
 
 /* ---- maintenance.c ---- */
 
 /* Keeps other such commands on this machine out, until this process ends. They would end each
  * other's drain. A dry run takes no lock. */
-int maintenance_lock(const struct maintenance *m);
+[[nodiscard]] int maintenance_lock(const struct maintenance *m);
 /* Prints a line for people, unless there is JSON. */
 void maintenance_say(const struct maintenance *m, const char *fmt, ...) PRINTF_LIKE(2);
 /* Tells what has become of one cluster: as the line "NAME: text", or as an object. */

@@ -41,7 +41,7 @@ void new_node_say(const struct new_node *n, const char *fmt, ...)
 
 /* ---- the options and the machine ---- */
 
-static int new_node_read_options(struct new_node *n)
+[[nodiscard]] static int new_node_read_options(struct new_node *n)
 {
     const struct setup_options *o = n->options;
     struct errmsg em;
@@ -72,7 +72,7 @@ static int new_node_read_options(struct new_node *n)
     return o->site && site_check(o->site, &em) ? report_usage("--site: %s", em.text) : OUTCOME_OK;
 }
 
-static int new_node_find_user(struct new_node *n)
+[[nodiscard]] static int new_node_find_user(struct new_node *n)
 {
     const struct passwd *user = n->detached ? nullptr : getpwnam("holdfast");
     n->uid = user ? user->pw_uid : geteuid();
@@ -94,7 +94,7 @@ static int new_node_find_user(struct new_node *n)
 }
 
 /* Also makes the missing directories above it. */
-static int new_node_make_directory(const char *path, mode_t mode)
+[[nodiscard]] static int new_node_make_directory(const char *path, mode_t mode)
 {
     LOCAL_STR(made) = mem_printf("%s/", path);
     for (char *slash = made; (slash = strchr(slash + 1, '/'));) {
@@ -107,7 +107,7 @@ static int new_node_make_directory(const char *path, mode_t mode)
     return OUTCOME_OK;
 }
 
-static int new_node_find_directory(struct new_node *n)
+[[nodiscard]] static int new_node_find_directory(struct new_node *n)
 {
     const char *dir = local_clusters_dir(n->options->dir);
     char here[LOCAL_PATH_SIZE] = "";
@@ -127,7 +127,7 @@ static int new_node_find_directory(struct new_node *n)
     return OUTCOME_OK;
 }
 
-static int new_node_enter_directory(struct new_node *n)
+[[nodiscard]] static int new_node_enter_directory(struct new_node *n)
 {
     struct errmsg em;
     if (n->options->dry_run && access(n->dir, F_OK)) {
@@ -174,7 +174,7 @@ void new_node_close(struct new_node *n)
 /* ---- the name, and the paths that follow from it ---- */
 
 /* Under systemd these are the directories that holdfast.service and holdfast@.service make. */
-static int new_node_lay_out(struct new_node *n, const char *name)
+[[nodiscard]] static int new_node_lay_out(struct new_node *n, const char *name)
 {
     struct local_cluster *c = n->cluster;
     const char *dash = strcmp(name, SERVICE_PLAIN) ? "-" : "", *instance = dash[0] ? name : "";
@@ -266,8 +266,8 @@ bool new_node_has_data(const struct new_node *n, const char *except)
     return found;
 }
 
-static int new_node_write(const struct new_node *n, const char *path, struct buf *text, uid_t uid,
-                          gid_t gid, mode_t mode)
+[[nodiscard]] static int new_node_write(const struct new_node *n, const char *path,
+                                        struct buf *text, uid_t uid, gid_t gid, mode_t mode)
 {
     return n->options->dry_run || file_replace(path, text, uid, gid, mode)
                ? OUTCOME_OK
@@ -280,7 +280,7 @@ static int refuse_any_key(void *, const char *, const char *, const char *)
 }
 
 /* The package's holdfast.conf has only comments, which stay. */
-static int new_node_check_remains(const struct new_node *n)
+[[nodiscard]] static int new_node_check_remains(const struct new_node *n)
 {
     const struct local_cluster *c = n->cluster;
     bool has_settings = ini_parse(c->config, refuse_any_key, nullptr) > 0;
@@ -308,8 +308,8 @@ static int take_pending_key(void *arg, const char *section, const char *key, con
 }
 
 /* `addr` has the port of an interrupted command, or 0. */
-static int new_node_choose_port(const struct new_node *n, struct env_addr *addr, uint16_t given,
-                                uint16_t preferred)
+[[nodiscard]] static int new_node_choose_port(const struct new_node *n, struct env_addr *addr,
+                                              uint16_t given, uint16_t preferred)
 {
     addr->port = given ? given : addr->port ? addr->port : preferred;
     memcpy(addr->host, n->address.host, sizeof addr->host);

@@ -43,20 +43,22 @@ void new_node_close(struct new_node *n);
     __attribute__((cleanup(new_node_close))) struct new_node name = {.lock = -1}
 
 /* Checks the options and the machine, and waits until no other init or join writes files here. */
-int new_node_open(struct new_node *n, const struct setup_options *options,
-                  struct setup_result *result);
+[[nodiscard]] int new_node_open(struct new_node *n, const struct setup_options *options,
+                                struct setup_result *result);
 /* Fills in n->cluster: from its configuration, if the machine has one (result->existed). */
-int new_node_name(struct new_node *n, const char *name);
+[[nodiscard]] int new_node_name(struct new_node *n, const char *name);
 /* Refuses if files of an earlier node are in the way. Otherwise chooses the ports, from the given
  * ones on, and writes NAME.pending. */
-int new_node_reserve(struct new_node *n, uint16_t client_port, uint16_t member_port);
-int new_node_write_secret(struct new_node *n, struct span secret);
-int new_node_write_first_start(struct new_node *n); /* see protocol/admin/first_start.h */
+[[nodiscard]] int new_node_reserve(struct new_node *n, uint16_t client_port, uint16_t member_port);
+[[nodiscard]] int new_node_write_secret(struct new_node *n, struct span secret);
+/* see protocol/admin/first_start.h */
+[[nodiscard]] int new_node_write_first_start(struct new_node *n);
 /* The node asks `member` whenever its data directory is empty. `token_id` is NULL for init. */
-int new_node_write_config(struct new_node *n, const struct env_addr *member, const char *token_id);
+[[nodiscard]] int new_node_write_config(struct new_node *n, const struct env_addr *member,
+                                        const char *token_id);
 /* Starts the node and holdfast-watch, connects `node`, and waits until the node has its role. */
-int new_node_start(struct new_node *n, struct node *node);
-int new_node_finish(struct new_node *n); /* removes NAME.pending */
+[[nodiscard]] int new_node_start(struct new_node *n, struct node *node);
+[[nodiscard]] int new_node_finish(struct new_node *n); /* removes NAME.pending */
 
 /* Does the data directory have a file, other than `except` (may be NULL)? */
 bool new_node_has_data(const struct new_node *n, const char *except);

@@ -32,7 +32,8 @@ constexpr int STALLED_S = 60;  /* time limit without any progress, unless --wait
 constexpr int LOOK_US = 20000; /* pause between two questions to the node */
 constexpr int STATE_SIZE = 600;
 
-static int start_service(const struct new_node *n, const struct service *s, const char *command)
+[[nodiscard]] static int start_service(const struct new_node *n, const struct service *s,
+                                       const char *command)
 {
     if (n->detached && service_runs(s)) {
         return OUTCOME_OK;
@@ -49,7 +50,7 @@ static int start_service(const struct new_node *n, const struct service *s, cons
 /* ---- holdfast-watch ---- */
 
 /* Under systemd the file is written only if the usual port is taken. */
-static int configure_watch(const struct new_node *n, struct service *watch)
+[[nodiscard]] static int configure_watch(const struct new_node *n, struct service *watch)
 {
     LOCAL_STR(path) = mem_printf("%s/" SERVICE_WATCH_FILE, n->dir);
     LOCAL_BUF(text, 1024);
@@ -128,7 +129,7 @@ static bool lacks_leader(const struct new_node *n, struct node *node)
            !strcmp(status_shown(&r, STATUS_leader_id), "0");
 }
 
-static int wait_for_role(const struct new_node *n, struct node *node)
+[[nodiscard]] static int wait_for_role(const struct new_node *n, struct node *node)
 {
     LOCAL_STR(log) = service_log_command(&n->result->service);
     char state[STATE_SIZE], before[STATE_SIZE] = "";

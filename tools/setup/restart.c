@@ -39,14 +39,14 @@ struct restart {
 
 /* ---- the configuration ---- */
 
-static char *find_node_program(struct owner user, struct errmsg *em)
+[[nodiscard]] static char *find_node_program(struct owner user, struct errmsg *em)
 {
     AS_OWNER(user);
     return holdfastd_find("holdfastd", em);
 }
 
 /* The check runs as the node's user, because root can read files that this user cannot. */
-static int check_configuration(const struct local_cluster *cluster)
+[[nodiscard]] static int check_configuration(const struct local_cluster *cluster)
 {
     const char *args[] = {"holdfastd", "--config", cluster->config, "--check-config", nullptr};
     struct process_options options = {
@@ -118,7 +118,7 @@ static bool restart_wait_until_safe(struct restart *r)
     return false;
 }
 
-static int restart_wait_until_back(struct restart *r, const struct service *service)
+[[nodiscard]] static int restart_wait_until_back(struct restart *r, const struct service *service)
 {
     LOCAL_STR(log) = service_log_command(service);
     r->readiness.committed = 0; /* the node had that entry before its restart */
@@ -140,7 +140,7 @@ static int restart_wait_until_back(struct restart *r, const struct service *serv
         r->cluster->name, restart_limit_s(r), log);
 }
 
-static int restart_node(struct restart *r)
+[[nodiscard]] static int restart_node(struct restart *r)
 {
     const struct maintenance *m = r->m;
     const char *name = r->cluster->name;
@@ -177,7 +177,7 @@ static int restart_node(struct restart *r)
 
 /* ---- the commands ---- */
 
-static int restart_cluster(struct restart *r, const struct local_cluster *cluster)
+[[nodiscard]] static int restart_cluster(struct restart *r, const struct local_cluster *cluster)
 {
     r->cluster = cluster;
     r->is_refused = false;
@@ -203,7 +203,7 @@ static bool node_is_off(const struct maintenance *m, const struct local_cluster 
     return !cluster->error && !service_runs(&service) && !conn_is_listening(&cluster->socket);
 }
 
-static int restart_watch(const struct maintenance *m)
+[[nodiscard]] static int restart_watch(const struct maintenance *m)
 {
     struct service watch = service_of_watch(m->dir);
     if (!service_runs(&watch) || (m->only_outdated && service_is_current(&watch))) {

@@ -92,7 +92,7 @@ static bool systemctl_succeeds(const struct service *s, const char *verb, struct
     return !process_run(&(struct process_options){argv, .searches_path = true}, em);
 }
 
-static int systemctl(const struct service *s, const char *verb)
+[[nodiscard]] static int systemctl(const struct service *s, const char *verb)
 {
     LOCAL_STR(log) = service_log_command(s);
     struct errmsg em;
@@ -137,7 +137,7 @@ static pid_t detached_pid(const struct service *s)
 }
 
 /* Runs in the child. */
-static int detached_lock(void *pid_path, struct errmsg *em)
+[[nodiscard]] static int detached_lock(void *pid_path, struct errmsg *em)
 {
     umask(077);
     int pid_file = open(pid_path, O_WRONLY | O_CREAT, 0644);
@@ -150,7 +150,8 @@ static int detached_lock(void *pid_path, struct errmsg *em)
 
 /* The process keeps none of the caller's descriptors. Otherwise a script that reads our output, or
  * holds a lock, would wait for the end of the node. */
-static int detached_start_process(const struct service *s, int log, pid_t *pid, struct errmsg *em)
+[[nodiscard]] static int detached_start_process(const struct service *s, int log, pid_t *pid,
+                                                struct errmsg *em)
 {
     LOCAL_STR(pid_path) = service_path(s, "pid");
     LOCAL_STR(config) = mem_printf("%s/%s.conf", s->dir, s->name);
@@ -182,7 +183,8 @@ static int detached_report_end(const struct service *s, int log, off_t from)
                         s->listens.is_path ? "holdfastd" : "holdfast-watch", s->dir, s->name, text);
 }
 
-static int detached_wait_ready(const struct service *s, pid_t child, int log, off_t from)
+[[nodiscard]] static int detached_wait_ready(const struct service *s, pid_t child, int log,
+                                             off_t from)
 {
     for (double begin = clock_seconds(); clock_seconds() - begin < START_S; usleep(LOOK_US)) {
         bool ready = detached_pid(s) && conn_is_listening(&s->listens);
@@ -199,7 +201,7 @@ static int detached_wait_ready(const struct service *s, pid_t child, int log, of
 
 /* Root has become the owner of DIR, unless that is root. Then no part of the service may belong to
  * another user, who would get root's privileges through a hook or a link. */
-static int detached_check_owner(const struct service *s)
+[[nodiscard]] static int detached_check_owner(const struct service *s)
 {
     LOCAL_STR(home) = service_path(s, "");
     LOCAL_STR(config) = mem_printf("%s/%s.%s", s->dir, s->name,
@@ -216,7 +218,7 @@ static int detached_check_owner(const struct service *s)
     return OUTCOME_OK;
 }
 
-static int detached_start(const struct service *s)
+[[nodiscard]] static int detached_start(const struct service *s)
 {
     LOCAL_STR(dir) = service_path(s, "");
     LOCAL_STR(path) = service_path(s, "log");
@@ -242,7 +244,7 @@ static int detached_start(const struct service *s)
     return rv;
 }
 
-static int detached_stop(const struct service *s)
+[[nodiscard]] static int detached_stop(const struct service *s)
 {
     pid_t pid = detached_pid(s);
     if (pid && kill(pid, SIGTERM) && errno != ESRCH) {
@@ -269,7 +271,7 @@ static int detached_stop_and_start(void *s)
 /* A child in a session of its own does the work, so that it is finished even if this command is
  * interrupted. Otherwise the program would stay down, and look as if somebody had stopped it on
  * purpose. */
-static int detached_restart(struct service s)
+[[nodiscard]] static int detached_restart(struct service s)
 {
     struct errmsg em;
     struct process_options options = {

@@ -33,10 +33,10 @@ bool service_runs(const struct service *s);
  */
 bool service_is_current(const struct service *s);
 /* Lets systemd start the service at boot. Does nothing for a detached process. */
-int service_enable(const struct service *s);
+[[nodiscard]] int service_enable(const struct service *s);
 /* Returns when the program accepts connections. A service that runs already is left alone. */
-int service_start(const struct service *s);
-int service_restart(const struct service *s);
+[[nodiscard]] int service_start(const struct service *s);
+[[nodiscard]] int service_restart(const struct service *s);
 
 /* The path of DIR/NAME/file for a detached process, as a new string. */
 char *service_path(const struct service *s, const char *file);

@@ -28,10 +28,11 @@ struct setup_result {
 };
 
 /* Afterwards `node` is connected to the new node, except in a dry run. */
-int setup_init(const struct setup_options *options, struct node *node, struct setup_result *result);
+[[nodiscard]] int setup_init(const struct setup_options *options, struct node *node,
+                             struct setup_result *result);
 /* `token` NULL or "-": it is read from standard input. */
-int setup_join(const struct setup_options *options, const char *member, const char *token,
-               struct node *node, struct setup_result *result);
+[[nodiscard]] int setup_join(const struct setup_options *options, const char *member,
+                             const char *token, struct node *node, struct setup_result *result);
 
 /* Appends, for people, what a node of this machine leaves behind: its service and its files. */
 void setup_list_remains(const char *dir_option, const struct local_cluster *cluster,

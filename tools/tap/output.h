@@ -12,9 +12,9 @@
 struct tap_output;
 
 /* `name` is for messages, and is not copied. NULL: the thread cannot be started. */
-struct tap_output *tap_output_open(int fd, const char *name);
+[[nodiscard]] struct tap_output *tap_output_open(int fd, const char *name);
 void tap_output_put(struct tap_output *output, const struct buf *lines);
 /* Waits a few seconds until all lines are written. False: some lines are missing. */
-bool tap_output_flush(struct tap_output *output);
+[[nodiscard]] bool tap_output_flush(struct tap_output *output);
 
 #endif

@@ -87,7 +87,7 @@ static bool use_address(int fd, const struct addrinfo *ai, bool listens)
 }
 
 /* Returns a socket that listens at the address, or is connected to it. -1: *why has the reason. */
-static int open_socket(const struct env_addr *addr, bool listens, const char **why)
+[[nodiscard]] static int open_socket(const struct env_addr *addr, bool listens, const char **why)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV}, *list;
     char port[8];
@@ -110,7 +110,7 @@ static int open_socket(const struct env_addr *addr, bool listens, const char **w
     return fd;
 }
 
-static bool send_all(int fd, const uint8_t *data, size_t n)
+[[nodiscard]] static bool send_all(int fd, const uint8_t *data, size_t n)
 {
     while (n) {
         ssize_t sent = send(fd, data, n, MSG_NOSIGNAL);
@@ -229,7 +229,8 @@ static bool accept_client(int listener, unsigned number)
 /* ---- the command ---- */
 
 /* A port alone means that port on the loopback address. */
-static int read_address(const char *text, uint16_t default_port, struct env_addr *addr)
+[[nodiscard]] static int read_address(const char *text, uint16_t default_port,
+                                      struct env_addr *addr)
 {
     struct errmsg em;
     bool is_port = text[0] && !text[strspn(text, "0123456789")];
@@ -244,7 +245,7 @@ static int read_address(const char *text, uint16_t default_port, struct env_addr
                : OUTCOME_OK;
 }
 
-static int open_outputs(const char *path)
+[[nodiscard]] static int open_outputs(const char *path)
 {
     /* only for its owner: the record has statements and rows */
     int fd = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;

@@ -11,6 +11,7 @@ struct tap_options {
 };
 
 /* Runs until SIGINT or SIGTERM. Returns an enum outcome, and has reported a failure. */
-int tap_run(const char *listen, const char *target, const struct tap_options *options);
+[[nodiscard]] int tap_run(const char *listen, const char *target,
+                          const struct tap_options *options);
 
 #endif

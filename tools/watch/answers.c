@@ -35,7 +35,7 @@ static bool disk_hangs(const struct result *status, long limit, struct buf *text
     return writing > limit;
 }
 
-static int answer_alive(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_alive(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
     if (!read_variable(watch, STATUS_log_writing, &status) ||
@@ -46,7 +46,7 @@ static int answer_alive(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
-static int answer_ready(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_ready(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
     const char *joining = read_variable(watch, STATUS_joining, &status);
@@ -86,7 +86,7 @@ static const char *find_voter_trouble(const struct result *members)
 }
 
 /* A rolling update waits for this answer before it stops the next node. */
-static int answer_voter(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_voter(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(members);
     if (node_query(&watch->node, "SHOW CLUSTER READINESS", &members)) {
@@ -101,7 +101,7 @@ static int answer_voter(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
-static int answer_leader(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_leader(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(status);
     const char *leader = read_variable(watch, STATUS_leader_id, &status);
@@ -122,7 +122,7 @@ bool watch_has_majority(struct watch *watch)
 
 /* A load balancer must tell "no" (404) from "unknown" (503). Only a majority can say no. While the
  * source is unknown, the load balancer asks other nodes, and keeps the last source. */
-static int answer_source(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_source(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(r);
     if (!watch_has_majority(watch) || node_try(&watch->node, "SHOW SOURCE", &r)) {
@@ -143,7 +143,7 @@ bool watch_names_source(const struct buf *source, const char *name)
            !memcmp(source->data, name, n);
 }
 
-static int answer_topology(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_topology(struct watch *watch, struct buf *text)
 {
     LOCAL_TOPOLOGY(topology);
     if (topology_read(&watch->node, &topology)) {
@@ -153,21 +153,21 @@ static int answer_topology(struct watch *watch, struct buf *text)
     return HTTP_OK;
 }
 
-static int answer_protected(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_protected(struct watch *watch, struct buf *text)
 {
     bool is_protected;
     (void)status_show_verdict(&watch->node, STATUS_AS_CHECK, text, &is_protected);
     return is_protected ? HTTP_OK : HTTP_UNAVAILABLE;
 }
 
-static int answer_status(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_status(struct watch *watch, struct buf *text)
 {
     return status_show(&watch->node, STATUS_AS_JSON, text) ? HTTP_UNAVAILABLE : HTTP_OK;
 }
 
 /* The rows of `holdfast history` and `holdfast alarm list`. A list that is unavailable is omitted.
  */
-static int answer_events(struct watch *watch, struct buf *text)
+[[nodiscard]] static int answer_events(struct watch *watch, struct buf *text)
 {
     LOCAL_RESULT(r);
     struct json j = json_begin(text, '{');
@@ -191,7 +191,7 @@ static const char overview_html[] = {
 #embed "overview.html" suffix(, 0)
 };
 
-static int answer_page(struct watch *, struct buf *text)
+[[nodiscard]] static int answer_page(struct watch *, struct buf *text)
 {
     buf_printf(text, "%s%s", head_html, page_html);
     return HTTP_OK;

@@ -53,7 +53,8 @@ struct seen_problem {
 
 /* ---- running the hook ---- */
 
-static bool hook_start(struct hook *hook, const struct seen_problem *p, const char *event)
+[[nodiscard]] static bool hook_start(struct hook *hook, const struct seen_problem *p,
+                                     const char *event)
 {
     char *const *f = p->field;
     const char *const argv[] = {hook->program, event,         f[KIND],  f[SUBJECT],

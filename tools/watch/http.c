@@ -330,7 +330,8 @@ static void answer_machine(struct MHD_Connection *c, const char *url, struct res
 
 /* ---- the server ---- */
 
-static enum MHD_Result send_response(struct MHD_Connection *c, const struct response *response)
+[[nodiscard]] static enum MHD_Result send_response(struct MHD_Connection *c,
+                                                   const struct response *response)
 {
     struct MHD_Response *r = MHD_create_response_from_buffer(
         response->text->len, response->text->data, MHD_RESPMEM_MUST_COPY);

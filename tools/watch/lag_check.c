@@ -36,7 +36,8 @@ static const struct topology_item *lag_check_find(const struct topology *t, cons
     return nullptr;
 }
 
-static int lag_check_judge(const struct topology_item *item, uint64_t allowed, struct buf *text)
+[[nodiscard]] static int lag_check_judge(const struct topology_item *item, uint64_t allowed,
+                                         struct buf *text)
 {
     if (!item) {
         buf_str(text, "no: the cluster knows no server with this HOST:PORT\n");
@@ -65,8 +66,8 @@ static bool lag_check_is_ignored(const struct topology_item *item, const char *i
 
 /* Without any replica the answer is no: the replicas may still be below the source, where nobody
  * measures them. */
-static int lag_check_judge_all(const struct topology *t, uint64_t allowed, const char *ignore,
-                               struct buf *text)
+[[nodiscard]] static int lag_check_judge_all(const struct topology *t, uint64_t allowed,
+                                             const char *ignore, struct buf *text)
 {
     size_t n = 0;
     for (const struct topology_item *item = t->items; item < t->items + t->n; item++) {

@@ -26,7 +26,8 @@ static pthread_mutex_t throttle_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct throttle *throttle; /* for the file and all clusters; NULL until it is needed */
 
 /* Reads "Basic BASE64", where the encoded text is USER:PASSWORD. */
-static bool read_basic(const char *header, char *user, size_t size, const char **password)
+[[nodiscard]] static bool read_basic(const char *header, char *user, size_t size,
+                                     const char **password)
 {
     static const char basic[] = "Basic ";
     size_t n = strlen(header);
@@ -133,8 +134,8 @@ static struct login *find_login(struct logins *logins, const char *header)
  * does not answer, the login stays valid.
  *
  * The caller holds the lock. It is released while the node is asked. */
-static int check_account(struct watch *watch, const char *client, const char *header,
-                         const char *user, const char *password)
+[[nodiscard]] static int check_account(struct watch *watch, const char *client, const char *header,
+                                       const char *user, const char *password)
 {
     struct logins *logins = &watch->logins;
     double now = clock_seconds();

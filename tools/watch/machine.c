@@ -141,7 +141,7 @@ void machine_look(const struct watch_options *options)
 
 /* ---- answers about all clusters ---- */
 
-static int read_clusters(struct local_clusters *list, struct buf *text)
+[[nodiscard]] static int read_clusters(struct local_clusters *list, struct buf *text)
 {
     struct errmsg em;
     if (local_clusters_read(list, machine.dir, &em)) {

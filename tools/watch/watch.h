@@ -140,7 +140,7 @@ struct watch *watch_new(const struct local_cluster *cluster, const char *alarm_c
                         const char *state_file);
 void watch_release(struct watch *watch); /* the last user frees it */
 /* False: another request has been waiting for the node for too long. */
-bool watch_lock(struct watch *watch);
+[[nodiscard]] bool watch_lock(struct watch *watch);
 void watch_unlock(struct watch *watch);
 
 /* ---- http.c ---- */
@@ -148,32 +148,34 @@ void watch_unlock(struct watch *watch);
 bool http_is_public(const char *address); /* can other machines reach it? */
 /* Answers requests from now on: about `only`, or with NULL about the machine. `cert` and `key` are
  * texts in PEM format; NULL: no TLS and no login. Returns an enum outcome. */
-int http_listen(const char *address, const char *cert, const char *key, struct watch *only);
+[[nodiscard]] int http_listen(const char *address, const char *cert, const char *key,
+                              struct watch *only);
 
 /* ---- login.c ---- */
 
 /* Reads the logins that may see all clusters of the machine. Returns an enum outcome. */
-int login_read_file(const char *path);
+[[nodiscard]] int login_read_file(const char *path);
 /* Judges an Authorization header; NULL: there was none. Besides the logins of the file, the
  * accounts of `watch` are accepted, unless that is NULL. Returns 200, 401, or 503 if it is unknown
  * whether the account is right. `client` is the address from which the request came. */
-int login_check(struct watch *watch, const char *client, const char *header);
+[[nodiscard]] int login_check(struct watch *watch, const char *client, const char *header);
 
 /* ---- machine.c ---- */
 
 /* Completes the options from watch.ini. Returns an enum outcome. */
-int machine_read_options(struct watch_options *options);
+[[nodiscard]] int machine_read_options(struct watch_options *options);
 /* Notices new and removed clusters. The main thread calls it every few seconds. */
 void machine_look(const struct watch_options *options);
 struct watch *machine_find(const char *name); /* NULL: unknown. Call watch_release afterwards */
 /* The answers about all clusters. They return the HTTP status. */
 char *machine_only_cluster(void); /* its name, as a new string; NULL: there are several, or none */
-int machine_overview(struct buf *text);
-int machine_metrics(struct buf *text);
+[[nodiscard]] int machine_overview(struct buf *text);
+[[nodiscard]] int machine_metrics(struct buf *text);
 
 /* ---- metrics.c ---- */
 
-int metrics_of_node(struct watch *watch, struct buf *text); /* returns the HTTP status */
+/* returns the HTTP status */
+[[nodiscard]] int metrics_of_node(struct watch *watch, struct buf *text);
 void metrics_of_clusters(const struct local_clusters *list, struct buf *text);
 /* Converts the answer to /metrics from the text format of Prometheus to OpenMetrics. */
 void metrics_put_open(const char *metrics, struct buf *text);
@@ -205,13 +207,13 @@ extern const size_t PATHS_COUNT;
 
 /* Answers /replica/NAME?lag=SECONDS, or /replicas?lag=SECONDS&ignore=LIST if `name` is NULL.
  * Returns the HTTP status. `lag` and `ignore` are NULL if they were not given. */
-int lag_check_answer(struct watch *watch, const char *name, const char *lag, const char *ignore,
-                     struct buf *text);
+[[nodiscard]] int lag_check_answer(struct watch *watch, const char *name, const char *lag,
+                                   const char *ignore, struct buf *text);
 
 /* ---- history.c ---- */
 
 void history_take_sample(struct history *history, struct node *node);
-int history_answer(struct watch *watch, struct buf *text);
+[[nodiscard]] int history_answer(struct watch *watch, struct buf *text);
 
 /* ---- hook.c ---- */
 

@@ -60,8 +60,8 @@ int archive_find_cluster(struct archive *a, struct errmsg *em)
 }
 
 /* If the cluster's key is not among them, the caller finds that archive_key_id is another. */
-static int archive_load_keys(struct archive *a, const struct archive_access *access,
-                             struct errmsg *em)
+[[nodiscard]] static int archive_load_keys(struct archive *a, const struct archive_access *access,
+                                           struct errmsg *em)
 {
     struct keyring *keys = &a->keys;
     int rv = keyring_load(access->key_file, keys, em);
@@ -159,8 +159,8 @@ int archive_create(struct archive *a, struct errmsg *em)
 
 /* ---- reading ---- */
 
-static int archive_download(struct archive *a, struct object_request *q, uint64_t from, size_t n,
-                            struct errmsg *em)
+[[nodiscard]] static int archive_download(struct archive *a, struct object_request *q,
+                                          uint64_t from, size_t n, struct errmsg *em)
 {
     buf_reset(&a->stored);
     int rv = remote_get(a->remote, q->key, from, n, &a->stored, em);
@@ -169,7 +169,8 @@ static int archive_download(struct archive *a, struct object_request *q, uint64_
     return rv;
 }
 
-static int archive_check_size(const struct object_request *q, uint64_t size, struct errmsg *em)
+[[nodiscard]] static int archive_check_size(const struct object_request *q, uint64_t size,
+                                            struct errmsg *em)
 {
     return q->size && size != q->size
                ? err_set(em, E_CORRUPT, "it has %" PRIu64 " bytes of content, not %" PRIu64, size,
@@ -177,7 +178,8 @@ static int archive_check_size(const struct object_request *q, uint64_t size, str
                : 0;
 }
 
-static int archive_read_once(struct archive *a, struct object_request *q, struct errmsg *em)
+[[nodiscard]] static int archive_read_once(struct archive *a, struct object_request *q,
+                                           struct errmsg *em)
 {
     if (!q->end) {
         size_t before = q->content->len;
@@ -310,7 +312,8 @@ int archive_get_note(struct archive *a, const char *name, struct buf *text, stru
 
 /* ---- writing ---- */
 
-static int archive_contradiction(struct archive *a, const char *key, struct errmsg *em)
+[[nodiscard]] static int archive_contradiction(struct archive *a, const char *key,
+                                               struct errmsg *em)
 {
     return err_set(
         em, E_CONTRADICTION,
@@ -319,8 +322,9 @@ static int archive_contradiction(struct archive *a, const char *key, struct errm
 }
 
 /* Both return E_EXISTS as remote_put does. */
-static int archive_upload_record(struct archive *a, const char *key, struct span content,
-                                 struct span record, struct errmsg *em)
+[[nodiscard]] static int archive_upload_record(struct archive *a, const char *key,
+                                               struct span content, struct span record,
+                                               struct errmsg *em)
 {
     buf_reset(&a->stored);
     int rv = object_make(&a->cipher, key, content, record, &a->stored);
@@ -328,8 +332,8 @@ static int archive_upload_record(struct archive *a, const char *key, struct span
               : remote_put(a->remote, key, archive_span(&a->stored), em);
 }
 
-static int archive_upload(struct archive *a, const char *key, struct span content,
-                          const struct archive_file *file, struct errmsg *em)
+[[nodiscard]] static int archive_upload(struct archive *a, const char *key, struct span content,
+                                        const struct archive_file *file, struct errmsg *em)
 {
     LOCAL_BUF(record, OBJECT_MAX);
     if (file) {
@@ -349,8 +353,8 @@ static int archive_read_back_failed(int rv, struct errmsg *em)
 }
 
 /* Compares the content, because another version of zstd makes other bytes of it. */
-static int archive_read_back(struct archive *a, const char *key, struct span content,
-                             struct errmsg *em)
+[[nodiscard]] static int archive_read_back(struct archive *a, const char *key, struct span content,
+                                           struct errmsg *em)
 {
     LOCAL_BUF(found, OBJECT_MAX);
     int rv = archive_read_object(a, (struct object_request){key, .content = &found}, em);
@@ -372,8 +376,8 @@ int archive_put_key(struct archive *a, const char *key, struct span content, str
     return rv == E_EXISTS ? archive_read_back(a, key, content, em) : rv;
 }
 
-static int archive_put_verified(struct archive *a, const char *key, struct span content,
-                                struct errmsg *em)
+[[nodiscard]] static int archive_put_verified(struct archive *a, const char *key,
+                                              struct span content, struct errmsg *em)
 {
     int rv = archive_upload(a, key, content, nullptr, em);
     return rv && rv != E_EXISTS ? rv : archive_read_back(a, key, content, em);
@@ -435,7 +439,8 @@ int archive_put_note(struct archive *a, const char *name, struct span text, stru
 
 /* ---- deleting ---- */
 
-static int archive_delete_object(struct archive *a, struct layout_object object, struct errmsg *em)
+[[nodiscard]] static int archive_delete_object(struct archive *a, struct layout_object object,
+                                               struct errmsg *em)
 {
     LOCAL_STR(key) = layout_key(a->cluster, &object);
     return remote_delete(a->remote, key, em);

@@ -64,12 +64,12 @@ struct archive;
 
 /* `cluster` is the folder of the cluster below the URL; then nothing is sent. NULL: the only one
  * there; if there are several, the error names them. */
-int archive_open(const struct archive_access *access, const char *cluster, struct archive **out,
-                 struct errmsg *em);
+[[nodiscard]] int archive_open(const struct archive_access *access, const char *cluster,
+                               struct archive **out, struct errmsg *em);
 /* Opens the same archive for another thread. It has the key, the rate limit and the count of moved
  * bytes of `a`, which may be in use meanwhile. Close it before `a`. */
-int archive_open_beside(const struct archive *a, const struct archive_access *access,
-                        struct archive **out, struct errmsg *em);
+[[nodiscard]] int archive_open_beside(const struct archive *a, const struct archive_access *access,
+                                      struct archive **out, struct errmsg *em);
 void archive_close(struct archive *a); /* NULL is allowed */
 const char *archive_cluster(const struct archive *a);
 struct remote *archive_remote(struct archive *a);
@@ -81,72 +81,78 @@ const char *archive_key_id(const struct archive *a);
 
 /* Prepares the storage for a new archive (remote_create). Call it only when an operator sets the
  * archive up. */
-int archive_create(struct archive *a, struct errmsg *em);
+[[nodiscard]] int archive_create(struct archive *a, struct errmsg *em);
 
 /* All of these succeed if the object exists already with the same content, and fail with
  * E_CONTRADICTION if it has another. All but archive_put_piece read the object back. */
 
 /* `from` is a multiple of ARCHIVE_SEGMENT. */
-int archive_put_segment(struct archive *a, const struct archive_name *name, uint64_t from,
-                        struct span bytes, struct errmsg *em);
+[[nodiscard]] int archive_put_segment(struct archive *a, const struct archive_name *name,
+                                      uint64_t from, struct span bytes, struct errmsg *em);
 /* `bytes` are the last ones before file->size. */
-int archive_put_piece(struct archive *a, const struct archive_file *file, struct span bytes,
-                      struct errmsg *em);
+[[nodiscard]] int archive_put_piece(struct archive *a, const struct archive_file *file,
+                                    struct span bytes, struct errmsg *em);
 /* `index`: see storage/index.h. */
-int archive_put_index(struct archive *a, const struct archive_name *name, struct span index,
-                      struct errmsg *em);
+[[nodiscard]] int archive_put_index(struct archive *a, const struct archive_name *name,
+                                    struct span index, struct errmsg *em);
 /* Completes a file whose segments and index are written. */
-int archive_put_closed(struct archive *a, const struct archive_file *file, struct errmsg *em);
+[[nodiscard]] int archive_put_closed(struct archive *a, const struct archive_file *file,
+                                     struct errmsg *em);
 
 struct archive_piece {
     struct archive_name name;
     uint64_t from, to;
 };
 
-int archive_get_piece(struct archive *a, const struct archive_piece *piece, struct buf *bytes,
-                      struct errmsg *em);
-int archive_delete_piece(struct archive *a, const struct archive_piece *piece, struct errmsg *em);
+[[nodiscard]] int archive_get_piece(struct archive *a, const struct archive_piece *piece,
+                                    struct buf *bytes, struct errmsg *em);
+[[nodiscard]] int archive_delete_piece(struct archive *a, const struct archive_piece *piece,
+                                       struct errmsg *em);
 /* Marks the file as expired, and deletes its segments, its index, its description and the mark. An
  * interrupted call can be repeated. It lists only if there is no description. Pieces stay. */
-int archive_delete_file(struct archive *a, const struct archive_name *name, struct errmsg *em);
+[[nodiscard]] int archive_delete_file(struct archive *a, const struct archive_name *name,
+                                      struct errmsg *em);
 
 /* Small objects that are not part of the binlog. They are encrypted like all others. */
-int archive_put_note(struct archive *a, const char *name, struct span text, struct errmsg *em);
-int archive_get_note(struct archive *a, const char *name, struct buf *text, struct errmsg *em);
-int archive_delete_note(struct archive *a, const char *name, struct errmsg *em);
+[[nodiscard]] int archive_put_note(struct archive *a, const char *name, struct span text,
+                                   struct errmsg *em);
+[[nodiscard]] int archive_get_note(struct archive *a, const char *name, struct buf *text,
+                                   struct errmsg *em);
+[[nodiscard]] int archive_delete_note(struct archive *a, const char *name, struct errmsg *em);
 
 /* ---- reading, without a listing ---- */
 
 /* E_NOTFOUND: the archive has no such closed file. */
-int archive_get_closed(struct archive *a, const struct archive_name *name,
-                       struct archive_file *file, struct errmsg *em);
-int archive_get_index(struct archive *a, const struct archive_name *name, struct buf *index,
-                      struct errmsg *em);
+[[nodiscard]] int archive_get_closed(struct archive *a, const struct archive_name *name,
+                                     struct archive_file *file, struct errmsg *em);
+[[nodiscard]] int archive_get_index(struct archive *a, const struct archive_name *name,
+                                    struct buf *index, struct errmsg *em);
 /* Appends bytes of a closed file of `size` bytes to `out`. They are whole frames of one segment;
  * the last frame of the file may be short. Only those frames are downloaded. */
-int archive_get_frames(struct archive *a, const struct archive_name *name, uint64_t size,
-                       uint64_t from, size_t n, struct buf *out, struct errmsg *em);
+[[nodiscard]] int archive_get_frames(struct archive *a, const struct archive_name *name,
+                                     uint64_t size, uint64_t from, size_t n, struct buf *out,
+                                     struct errmsg *em);
 
 /* ---- reading, with listings ---- */
 
 /* The caller frees the arrays with mem_free. Both are in the order of the log. */
-int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t *n,
-                        struct errmsg *em);
+[[nodiscard]] int archive_list_pieces(struct archive *a, struct archive_piece **pieces, size_t *n,
+                                      struct errmsg *em);
 /* The closed files, and those that have only pieces; but none that is marked as expired. */
-int archive_list_names(struct archive *a, struct archive_name **names, size_t *n,
-                       struct errmsg *em);
+[[nodiscard]] int archive_list_names(struct archive *a, struct archive_name **names, size_t *n,
+                                     struct errmsg *em);
 /* Describes a file: the closed one, or else as much of it as the archive has without a hole.
  * E_NOTFOUND: that is nothing. */
-int archive_describe(struct archive *a, const struct archive_name *name, struct archive_file *file,
-                     struct errmsg *em);
+[[nodiscard]] int archive_describe(struct archive *a, const struct archive_name *name,
+                                   struct archive_file *file, struct errmsg *em);
 /* After this error of archive_describe, may the caller decide the order of the files, or where a
  * history begins, without that file? In an encrypted archive a damaged object may be a forgery that
  * was added to influence this decision. */
 bool archive_may_skip(const struct archive *a, int error);
 /* Gives take() the first file->size bytes of a described file, in order. A running cluster may
  * replace its pieces meanwhile. An error of take() ends the call. */
-int archive_read(struct archive *a, const struct archive_file *file,
-                 int (*take)(void *arg, struct span bytes, struct errmsg *em), void *arg,
-                 struct errmsg *em);
+[[nodiscard]] int archive_read(struct archive *a, const struct archive_file *file,
+                               int (*take)(void *arg, struct span bytes, struct errmsg *em),
+                               void *arg, struct errmsg *em);
 
 #endif

@@ -19,9 +19,9 @@ struct archive {
 
 /* The two steps of archive_open. The first reads files, but sends nothing to the storage. The
  * second does nothing if the cluster was named. */
-int archive_prepare(const struct archive_access *access, const char *cluster, struct archive **out,
-                    struct errmsg *em);
-int archive_find_cluster(struct archive *a, struct errmsg *em);
+[[nodiscard]] int archive_prepare(const struct archive_access *access, const char *cluster,
+                                  struct archive **out, struct errmsg *em);
+[[nodiscard]] int archive_find_cluster(struct archive *a, struct errmsg *em);
 
 struct object_request {
     const char *key;
@@ -33,21 +33,23 @@ struct object_request {
 };
 
 /* Every read of an object ends here. */
-int archive_read_object(struct archive *a, struct object_request q, struct errmsg *em);
-int downloader_read_object(struct remote *r, struct object_request q,
-                           struct errmsg *em); /* downloader.c */
+[[nodiscard]] int archive_read_object(struct archive *a, struct object_request q,
+                                      struct errmsg *em);
+[[nodiscard]] int downloader_read_object(struct remote *r, struct object_request q,
+                                         struct errmsg *em); /* downloader.c */
 
 /* Reads and verifies a whole object, and appends its content. `file` gets the description that a
  * piece or a description has. Both may be NULL. */
-int archive_get_object(struct archive *a, const struct layout_object *object, struct buf *content,
-                       struct archive_file *file, struct errmsg *em);
+[[nodiscard]] int archive_get_object(struct archive *a, const struct layout_object *object,
+                                     struct buf *content, struct archive_file *file,
+                                     struct errmsg *em);
 
 /* The same for any key. `size` is that of the content; 0: any. */
-int archive_get_key(struct archive *a, const char *key, uint64_t size, struct buf *content,
-                    struct buf *record, struct errmsg *em);
+[[nodiscard]] int archive_get_key(struct archive *a, const char *key, uint64_t size,
+                                  struct buf *content, struct buf *record, struct errmsg *em);
 /* Writes any object. It is read back only if it exists already. `stored` may be NULL. */
-int archive_put_key(struct archive *a, const char *key, struct span content, struct span record,
-                    uint64_t *stored, struct errmsg *em);
+[[nodiscard]] int archive_put_key(struct archive *a, const char *key, struct span content,
+                                  struct span record, uint64_t *stored, struct errmsg *em);
 
 /* Does this error of archive_get_object concern the object, rather than the way to the storage? */
 static inline bool archive_is_bad_object(int error)
@@ -67,11 +69,12 @@ void object_list_free(struct object_list *list);
 #define LOCAL_OBJECTS(name) __attribute__((cleanup(object_list_free))) struct object_list name = {}
 
 /* Adds the objects of layout_folder(kind, name) to the list. */
-int archive_list_objects(struct archive *a, enum layout_kind kind, const struct archive_name *name,
-                         struct object_list *list, struct errmsg *em);
+[[nodiscard]] int archive_list_objects(struct archive *a, enum layout_kind kind,
+                                       const struct archive_name *name, struct object_list *list,
+                                       struct errmsg *em);
 /* Adds the pieces, the segments and the index of one file. */
-int archive_list_parts(struct archive *a, const struct archive_name *name, struct object_list *list,
-                       struct errmsg *em);
+[[nodiscard]] int archive_list_parts(struct archive *a, const struct archive_name *name,
+                                     struct object_list *list, struct errmsg *em);
 /* The piece that reaches furthest into a file whose parts these are, with no hole before it. */
 const struct layout_object *archive_last_piece(const struct object_list *parts);
 

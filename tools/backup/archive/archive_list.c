@@ -102,8 +102,8 @@ struct chain_link {
 
 /* Orders the sorted files of one era by their descriptions. That is needed if the source's log_bin
  * was changed, because its files then count from 1 again. Chains between gaps go by their times. */
-static int archive_order_by_chain(struct archive *a, struct archive_name *names, size_t n,
-                                  struct errmsg *em)
+[[nodiscard]] static int archive_order_by_chain(struct archive *a, struct archive_name *names,
+                                                size_t n, struct errmsg *em)
 {
     struct archive_name *sorted = mem_dup(names, n * sizeof *names);
     struct chain_link *links = mem_array(n, sizeof *links);
@@ -139,8 +139,8 @@ static int archive_order_by_chain(struct archive *a, struct archive_name *names,
     return rv;
 }
 
-static int archive_order_eras(struct archive *a, struct archive_name *names, size_t n,
-                              struct errmsg *em)
+[[nodiscard]] static int archive_order_eras(struct archive *a, struct archive_name *names, size_t n,
+                                            struct errmsg *em)
 {
     int rv = 0;
     for (size_t first = 0, end; !rv && first < n; first = end) {
@@ -162,8 +162,9 @@ static bool object_list_has(const struct object_list *list, const struct layout_
 /* Removes the files that are being deleted from the ordered `names`. Files expire oldest first, so
  * a mark after a complete file does not count even if it is authentic: somebody may have taken it
  * from another copy of the archive. */
-static int archive_drop_expired(struct archive *a, const struct object_list *list,
-                                struct archive_name *names, size_t *n, struct errmsg *em)
+[[nodiscard]] static int archive_drop_expired(struct archive *a, const struct object_list *list,
+                                              struct archive_name *names, size_t *n,
+                                              struct errmsg *em)
 {
     size_t kept = 0;
     bool may_expire = true;
@@ -224,8 +225,8 @@ const struct layout_object *archive_last_piece(const struct object_list *parts)
 
 /* For parts that describe no file. Returns E_NOTFOUND, unless the first of them is not authentic.
  */
-static int archive_check_leftover(struct archive *a, const struct object_list *parts,
-                                  struct errmsg *em)
+[[nodiscard]] static int archive_check_leftover(struct archive *a, const struct object_list *parts,
+                                                struct errmsg *em)
 {
     struct errmsg why;
     int rv = archive_get_object(a, parts->items, nullptr, nullptr, &why);
@@ -270,9 +271,9 @@ static const struct layout_object *archive_part_at(const struct object_list *par
 }
 
 /* Reads a part of an open file that has the byte at `offset`. *from: where that part begins. */
-static int archive_get_part(struct archive *a, const struct archive_name *name, uint64_t offset,
-                            struct object_list *parts, struct buf *bytes, uint64_t *from,
-                            struct errmsg *em)
+[[nodiscard]] static int archive_get_part(struct archive *a, const struct archive_name *name,
+                                          uint64_t offset, struct object_list *parts,
+                                          struct buf *bytes, uint64_t *from, struct errmsg *em)
 {
     for (int i = 0;; i++) {
         const struct layout_object *part = archive_part_at(parts, offset);

@@ -218,8 +218,8 @@ static void backup_collect_part(void *numbers, const char *key, uint64_t size)
 }
 
 /* Appends the number and the size of each part, as 8 bytes each. */
-static int backup_list_parts(struct archive *a, const char *id, struct buf *numbers,
-                             struct errmsg *em)
+[[nodiscard]] static int backup_list_parts(struct archive *a, const char *id, struct buf *numbers,
+                                           struct errmsg *em)
 {
     LOCAL_STR(folder) = mem_printf("%s/backups/%s/", a->cluster, id);
     int rv = remote_list(a->remote, folder, false, backup_collect_part, numbers, em);

@@ -65,34 +65,37 @@ void backup_manifest_free(struct backup_manifest *m);
 #define LOCAL_MANIFEST(name) \
     __attribute__((cleanup(backup_manifest_free))) struct backup_manifest name = {.gtids = nullptr}
 void backup_manifest_encode(const struct backup_manifest *m, struct buf *out);
-int backup_manifest_decode(struct span bytes, struct backup_manifest *m);
+[[nodiscard]] int backup_manifest_decode(struct span bytes, struct backup_manifest *m);
 
-int backup_put_manifest(struct archive *a, struct backup_manifest *m, struct errmsg *em);
+[[nodiscard]] int backup_put_manifest(struct archive *a, struct backup_manifest *m,
+                                      struct errmsg *em);
 /* E_NOTFOUND: there is no such backup. */
-int backup_get_manifest(struct archive *a, const char *id, struct backup_manifest *m,
-                        struct errmsg *em);
+[[nodiscard]] int backup_get_manifest(struct archive *a, const char *id, struct backup_manifest *m,
+                                      struct errmsg *em);
 
 struct backup_id {
     char text[BACKUP_ID_SIZE];
 };
 
 /* Lists the manifests, oldest first, without reading them. The caller frees *ids. */
-int backup_list(struct archive *a, struct backup_id **ids, size_t *n, struct errmsg *em);
+[[nodiscard]] int backup_list(struct archive *a, struct backup_id **ids, size_t *n,
+                              struct errmsg *em);
 
 /* Lists the parts without reading them. E_CORRUPT: some are missing. */
-int backup_check_parts(struct archive *a, const struct backup_manifest *m, struct errmsg *em);
+[[nodiscard]] int backup_check_parts(struct archive *a, const struct backup_manifest *m,
+                                     struct errmsg *em);
 /* Deletes a complete or partial backup. An interrupted call can be repeated. */
-int backup_delete(struct archive *a, const char *id, struct errmsg *em);
+[[nodiscard]] int backup_delete(struct archive *a, const char *id, struct errmsg *em);
 
 /* Parts are numbered from 0. *stored: the size of the object. */
-int backup_put_part(struct archive *a, const char *id, uint64_t number, struct span bytes,
-                    uint64_t *stored, struct errmsg *em);
+[[nodiscard]] int backup_put_part(struct archive *a, const char *id, uint64_t number,
+                                  struct span bytes, uint64_t *stored, struct errmsg *em);
 /* Appends a part, which must have `size` bytes. */
-int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t size,
-                    struct buf *bytes, struct errmsg *em);
+[[nodiscard]] int backup_get_part(struct archive *a, const char *id, uint64_t number, size_t size,
+                                  struct buf *bytes, struct errmsg *em);
 
 /* The user as whom root has to write parts: in a directory, the nodes must be able to delete them.
  */
-int backup_find_writer(struct archive *a, struct owner *owner, struct errmsg *em);
+[[nodiscard]] int backup_find_writer(struct archive *a, struct owner *owner, struct errmsg *em);
 
 #endif

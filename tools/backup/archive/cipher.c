@@ -44,8 +44,9 @@ bool cipher_identify(struct cipher *cipher)
 }
 
 /* Writes `tag` when it encrypts, and checks it when it decrypts. */
-static bool cipher_run(const struct cipher *cipher, const char *object, bool encrypts,
-                       const uint8_t *nonce, struct span from, uint8_t *to, uint8_t *tag)
+[[nodiscard]] static bool cipher_run(const struct cipher *cipher, const char *object, bool encrypts,
+                                     const uint8_t *nonce, struct span from, uint8_t *to,
+                                     uint8_t *tag)
 {
     struct digest key = cipher_derive(cipher, "key", object);
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();

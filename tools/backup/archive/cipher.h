@@ -18,12 +18,12 @@ struct cipher {
 };
 
 /* Computes the id of cipher->key. False: the key is not random. */
-bool cipher_identify(struct cipher *cipher);
+[[nodiscard]] bool cipher_identify(struct cipher *cipher);
 /* Appends nonce:12, the encrypted bytes, tag:16. */
 void cipher_seal(const struct cipher *cipher, const char *object, struct span plain,
                  struct buf *out);
 /* Appends the bytes that were sealed. False: they were changed, or belong to another object. */
-bool cipher_open(const struct cipher *cipher, const char *object, struct span sealed,
-                 struct buf *out);
+[[nodiscard]] bool cipher_open(const struct cipher *cipher, const char *object, struct span sealed,
+                               struct buf *out);
 
 #endif

@@ -8,7 +8,8 @@
 
 void description_encode(const struct archive_file *file, struct buf *out);
 /* Overwrites `file`; it is empty after a failure (E_CORRUPT). */
-int description_decode(struct span bytes, struct archive_file *file, struct errmsg *em);
+[[nodiscard]] int description_decode(struct span bytes, struct archive_file *file,
+                                     struct errmsg *em);
 void description_print(const struct archive_file *file, struct buf *out);
 
 /* A GTID set with its flavour, or NULL. The caller frees the result even if the cursor fails. */

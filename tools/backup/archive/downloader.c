@@ -39,7 +39,7 @@ struct downloader {
 /* ---- becoming a downloader ---- */
 
 /* libcurl needs a path that it can open for each connection. */
-static int downloader_copy_ca_file(struct archive_access *access, struct errmsg *em)
+[[nodiscard]] static int downloader_copy_ca_file(struct archive_access *access, struct errmsg *em)
 {
     LOCAL_BUF(text, CA_FILE_MAX);
     if (!access->ca_file || !access->ca_file[0] || strncmp(access->url, "s3:", 3) != 0) {
@@ -57,7 +57,7 @@ static int downloader_copy_ca_file(struct archive_access *access, struct errmsg 
 }
 
 /* owner_become clears the environment, but libcurl and OpenSSL need these variables. */
-static int downloader_drop_privileges(const char *dir, struct errmsg *em)
+[[nodiscard]] static int downloader_drop_privileges(const char *dir, struct errmsg *em)
 {
     static const char *const names[] = {
         "SSL_CERT_FILE", "SSL_CERT_DIR", "OPENSSL_CONF", "http_proxy", "https_proxy",
@@ -95,7 +95,7 @@ int downloader_become(struct archive_access *access, const char *cluster, const 
 
 /* ---- messages ---- */
 
-static bool message_send(int socket, const struct buf *body)
+[[nodiscard]] static bool message_send(int socket, const struct buf *body)
 {
     uint8_t length[4];
     struct buf head = {.data = length, .len = sizeof length};
@@ -115,7 +115,7 @@ static bool message_send(int socket, const struct buf *body)
 }
 
 /* Replaces the content of `to` by the next n bytes. The tick of `r` may cancel the wait. */
-static int message_read(struct remote *r, int socket, size_t n, struct buf *to)
+[[nodiscard]] static int message_read(struct remote *r, int socket, size_t n, struct buf *to)
 {
     buf_reset(to);
     if (n && !buf_reserve(to, n)) {
@@ -136,7 +136,7 @@ static int message_read(struct remote *r, int socket, size_t n, struct buf *to)
     return 0;
 }
 
-static int message_receive(struct remote *r, int socket, struct buf *body)
+[[nodiscard]] static int message_receive(struct remote *r, int socket, struct buf *body)
 {
     int rv = message_read(r, socket, sizeof(uint32_t), body);
     struct cur c = cur_of(body->data, body->len);
@@ -151,8 +151,9 @@ static void downloader_put_key(void *list, const char *key, uint64_t size)
     buf_u64(list, size);
 }
 
-static int downloader_carry_out(struct archive *a, struct cur *request, struct buf *record,
-                                struct buf *content, struct errmsg *em)
+[[nodiscard]] static int downloader_carry_out(struct archive *a, struct cur *request,
+                                              struct buf *record, struct buf *content,
+                                              struct errmsg *em)
 {
     size_t n;
     enum download_kind kind = cur_u8(request);
@@ -210,8 +211,8 @@ static int downloader_fail(struct remote *r, int rv, struct errmsg *em)
 }
 
 /* Sends the request in `message`, and replaces it by the answer. */
-static int downloader_ask(struct remote *r, struct buf *message, struct span *record,
-                          struct cur *content, struct errmsg *em)
+[[nodiscard]] static int downloader_ask(struct remote *r, struct buf *message, struct span *record,
+                                        struct cur *content, struct errmsg *em)
 {
     int socket = r->downloader->socket;
     int rv = message_send(socket, message) ? message_receive(r, socket, message) : E_IO;
@@ -274,7 +275,8 @@ int downloader_list(struct remote *r, const struct remote_listing *listing, stru
     return rv;
 }
 
-static int downloader_start(struct remote *r, struct archive_access access, struct errmsg *em)
+[[nodiscard]] static int downloader_start(struct remote *r, struct archive_access access,
+                                          struct errmsg *em)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) {

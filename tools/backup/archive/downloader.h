@@ -17,12 +17,12 @@
 /* Opens an archive like archive_open, and turns such a child into a downloader. It may write in
  * `dir` (nullptr: nowhere), which becomes its working directory. *access is changed, so that
  * archive_open_beside works with it. */
-int downloader_become(struct archive_access *access, const char *cluster, const char *dir,
-                      struct archive **out, struct errmsg *em);
+[[nodiscard]] int downloader_become(struct archive_access *access, const char *cluster,
+                                    const char *dir, struct archive **out, struct errmsg *em);
 
 /* Like archive_open, but only for reading, and this process keeps its privileges. A downloader does
  * the listings and the downloads, and passes on the names and the contents of the objects. */
-int downloader_open(const struct archive_access *access, const char *cluster, struct archive **out,
-                    struct errmsg *em);
+[[nodiscard]] int downloader_open(const struct archive_access *access, const char *cluster,
+                                  struct archive **out, struct errmsg *em);
 
 #endif

@@ -18,7 +18,7 @@
 
 constexpr int FETCH_THREADS = 4;
 
-static int fetch_write(void *arg, struct span bytes, struct errmsg *em)
+[[nodiscard]] static int fetch_write(void *arg, struct span bytes, struct errmsg *em)
 {
     if (survey_is_canceled()) {
         return err_set(em, E_CANCELED, "interrupted");
@@ -26,14 +26,14 @@ static int fetch_write(void *arg, struct span bytes, struct errmsg *em)
     return new_file_write(arg, bytes, em) ? E_IO : 0; /* not a code that means damage */
 }
 
-static int fetch_add_to_sum(void *arg, struct span bytes, struct errmsg *)
+[[nodiscard]] static int fetch_add_to_sum(void *arg, struct span bytes, struct errmsg *)
 {
     *(uint32_t *)arg = crc32c_of(*(uint32_t *)arg, bytes.data, bytes.len);
     return 0;
 }
 
-static int fetch_compare(struct archive *a, struct surveyed_file *file, const char *path,
-                         struct errmsg *em)
+[[nodiscard]] static int fetch_compare(struct archive *a, struct surveyed_file *file,
+                                       const char *path, struct errmsg *em)
 {
     uint8_t block[1 << 16];
     uint32_t sum = 0, expected = file->file.is_closed ? file->file.sum : 0;
@@ -59,8 +59,8 @@ static int fetch_compare(struct archive *a, struct surveyed_file *file, const ch
     return rv;
 }
 
-static int fetch_download(struct archive *a, struct surveyed_file *file, const char *path,
-                          struct errmsg *em)
+[[nodiscard]] static int fetch_download(struct archive *a, struct surveyed_file *file,
+                                        const char *path, struct errmsg *em)
 {
     LOCAL_NEW_FILE(out);
     if (new_file_open(&out, path, 0, em)) {
@@ -80,8 +80,8 @@ static int fetch_download(struct archive *a, struct surveyed_file *file, const c
     return 0;
 }
 
-static int fetch_file(const void *directory, struct archive *a, struct surveyed_file *file,
-                      struct errmsg *em)
+[[nodiscard]] static int fetch_file(const void *directory, struct archive *a,
+                                    struct surveyed_file *file, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%" PRIu64 "/%s", (const char *)directory, file->name.era,
                                  file->name.file);

@@ -92,7 +92,7 @@ bool keyring_add(struct keyring *keys, const struct cipher *key)
     return keyring_find(keys, key->id);
 }
 
-static bool keyring_follow_link(struct keyring *keys, const uint8_t *link)
+[[nodiscard]] static bool keyring_follow_link(struct keyring *keys, const uint8_t *link)
 {
     uint8_t sealed[LINK_BYTES];
     struct cipher next = {.id = ""};

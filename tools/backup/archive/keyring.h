@@ -21,13 +21,14 @@ void keyring_wipe(struct keyring *keys);
 #define LOCAL_KEYRING(name) __attribute__((cleanup(keyring_wipe))) struct keyring name = {.n = 0}
 
 /* Reads a key file. E_INVALID: it cannot be read, is not a list of keys, or a key is weak. */
-int keyring_load(const char *path, struct keyring *keys, struct errmsg *em);
+[[nodiscard]] int keyring_load(const char *path, struct keyring *keys, struct errmsg *em);
 void keyring_print(const struct keyring *keys, struct buf *text); /* the content of a key file */
 const struct cipher *keyring_find(const struct keyring *keys, const char *id); /* NULL: none */
-bool keyring_add(struct keyring *keys, const struct cipher *key); /* false: the keyring is full */
+/* false: the keyring is full */
+[[nodiscard]] bool keyring_add(struct keyring *keys, const struct cipher *key);
 
 /* Adds the keys to which the links lead. Returns false if it could not follow all of them. */
-bool keyring_follow(struct keyring *keys, const char *links);
+[[nodiscard]] bool keyring_follow(struct keyring *keys, const char *links);
 void keyring_make_link(const struct cipher *from, const struct cipher *to,
                        char link[ARCHIVE_LINK_LENGTH + 1]);
 

@@ -110,7 +110,7 @@ char *layout_note_key(const char *cluster, const char *note)
 
 /* ---- reading keys ---- */
 
-static bool layout_unescape(const char *text, char file[ARCHIVE_NAME_SIZE])
+[[nodiscard]] static bool layout_unescape(const char *text, char file[ARCHIVE_NAME_SIZE])
 {
     size_t n = 0;
     for (; *text && n + 1 < ARCHIVE_NAME_SIZE; n++) {
@@ -124,7 +124,7 @@ static bool layout_unescape(const char *text, char file[ARCHIVE_NAME_SIZE])
 }
 
 /* Reads the fields leniently. The caller makes the key again from them, and compares. */
-static bool layout_read_fields(const char *key, struct layout_object *object)
+[[nodiscard]] static bool layout_read_fields(const char *key, struct layout_object *object)
 {
     const char *end = KINDS[object->kind].end;
     size_t n = strlen(key);

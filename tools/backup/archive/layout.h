@@ -40,7 +40,7 @@ char *layout_folder(const char *cluster, enum layout_kind kind, const struct arc
 char *layout_note_key(const char *cluster, const char *note);
 
 /* False: layout_key makes no such key. */
-bool layout_parse(const char *cluster, const char *key, struct layout_object *object);
+[[nodiscard]] bool layout_parse(const char *cluster, const char *key, struct layout_object *object);
 
 bool layout_cluster_ok(const char *cluster);
 bool layout_name_ok(const char *file); /* Is it safe as the name of a file in a directory? */

@@ -64,8 +64,8 @@ void local_file_close(struct local_file *f)
     }
 }
 
-static int append_from_file(struct local_file *f, uint64_t from, size_t n, struct buf *out,
-                            struct errmsg *em)
+[[nodiscard]] static int append_from_file(struct local_file *f, uint64_t from, size_t n,
+                                          struct buf *out, struct errmsg *em)
 {
     uint8_t *to = buf_extend(out, n);
     if (!to) {
@@ -83,7 +83,8 @@ static int append_from_file(struct local_file *f, uint64_t from, size_t n, struc
 }
 
 /* Gets the next n bytes into the window. It never reads beyond `end`: those bytes may change. */
-static int load_next_bytes(struct local_file *f, size_t n, uint64_t end, struct errmsg *em)
+[[nodiscard]] static int load_next_bytes(struct local_file *f, size_t n, uint64_t end,
+                                         struct errmsg *em)
 {
     if (n > end - f->at) {
         return err_set(em, E_CORRUPT, "the event is longer than the file");
@@ -119,8 +120,8 @@ static void take_next_bytes(struct local_file *f, size_t n, bool ends_txn)
 }
 
 /* The time of a transaction is that of its first event, as in `holdfast log find`. */
-static int note_time(struct local_file *f, const struct event_header *h, const uint8_t *event,
-                     struct errmsg *em)
+[[nodiscard]] static int note_time(struct local_file *f, const struct event_header *h,
+                                   const uint8_t *event, struct errmsg *em)
 {
     struct event_gtid g = {.time = h->timestamp};
     int rv = event_is_gtid(h->type) ? event_gtid_read(&f->format, event, h->size, &g, em) : 0;
@@ -134,7 +135,8 @@ static int note_time(struct local_file *f, const struct event_header *h, const u
     return rv;
 }
 
-static int scan_local_event(struct local_file *f, uint64_t end, bool check, struct errmsg *em)
+[[nodiscard]] static int scan_local_event(struct local_file *f, uint64_t end, bool check,
+                                          struct errmsg *em)
 {
     struct event_header h;
     int rv = load_next_bytes(f, EVENT_HEADER_SIZE, end, em);

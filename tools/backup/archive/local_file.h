@@ -10,21 +10,22 @@
 
 struct local_file;
 
-int local_file_open(const char *data_dir, const struct archive_name *name, struct local_file **out,
-                    struct errmsg *em);
+[[nodiscard]] int local_file_open(const char *data_dir, const struct archive_name *name,
+                                  struct local_file **out, struct errmsg *em);
 void local_file_close(struct local_file *f); /* NULL is allowed */
 
 /* Goes on up to file->size, which must have the checksum `sum`, and fills in the times and the
  * server's version. E_CANCELED: go_on(arg) has returned false. E_CORRUPT: the file is damaged.
  * After an error, close the file. */
-int local_file_scan(struct local_file *f, struct archive_file *file, uint32_t sum,
-                    bool (*go_on)(void *arg), void *arg, struct errmsg *em);
+[[nodiscard]] int local_file_scan(struct local_file *f, struct archive_file *file, uint32_t sum,
+                                  bool (*go_on)(void *arg), void *arg, struct errmsg *em);
 
 /* Reads the segment that begins at `from`, as far as it is scanned. The bytes are valid until the
  * next call. E_CORRUPT: they differ from those that the scan has seen. */
-int local_file_segment(struct local_file *f, uint64_t from, struct span *bytes, struct errmsg *em);
+[[nodiscard]] int local_file_segment(struct local_file *f, uint64_t from, struct span *bytes,
+                                     struct errmsg *em);
 
 /* Ends the index. Call it once, when the whole file is scanned. */
-int local_file_index(struct local_file *f, struct span *index, struct errmsg *em);
+[[nodiscard]] int local_file_index(struct local_file *f, struct span *index, struct errmsg *em);
 
 #endif

@@ -19,11 +19,12 @@ void new_file_close(struct new_file *file); /* a file that was not published is 
     __attribute__((cleanup(new_file_close))) struct new_file name = {.fd = -1}
 
 /* Creates the missing directories of `path` that come after its first `existing` characters. */
-int new_file_open(struct new_file *file, const char *path, size_t existing, struct errmsg *em);
-int new_file_write(struct new_file *file, struct span bytes, struct errmsg *em);
+[[nodiscard]] int new_file_open(struct new_file *file, const char *path, size_t existing,
+                                struct errmsg *em);
+[[nodiscard]] int new_file_write(struct new_file *file, struct span bytes, struct errmsg *em);
 /* E_EXISTS: there is a file of that name. Call new_file_sync_path afterwards. */
-int new_file_publish(struct new_file *file, struct errmsg *em);
+[[nodiscard]] int new_file_publish(struct new_file *file, struct errmsg *em);
 /* Syncs the directories of `path`, from the one that its first `existing` characters name. */
-int new_file_sync_path(const char *path, size_t existing, struct errmsg *em);
+[[nodiscard]] int new_file_sync_path(const char *path, size_t existing, struct errmsg *em);
 
 #endif

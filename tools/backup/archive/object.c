@@ -121,7 +121,8 @@ static struct cur object_cut_end(struct cur *c, uint64_t n)
     return end;
 }
 
-static int object_choose_key(struct object_label *label, const char *id, struct errmsg *em)
+[[nodiscard]] static int object_choose_key(struct object_label *label, const char *id,
+                                           struct errmsg *em)
 {
     const struct cipher *cipher = label->cipher;
     for (const struct cipher *key = cipher; key; key = key->next) {
@@ -142,7 +143,8 @@ static int object_choose_key(struct object_label *label, const char *id, struct 
 }
 
 /* `c` has the label without its head as a skippable frame. */
-static int object_open_label(struct cur c, struct object_label *label, struct errmsg *em)
+[[nodiscard]] static int object_open_label(struct cur c, struct object_label *label,
+                                           struct errmsg *em)
 {
     struct cur hash = object_cut_end(&c, DIGEST_SIZE);
     if (!cur_ok(&c) || !digest_matches((struct span){c.p, cur_left(&c)}, hash.p)) {
@@ -174,8 +176,9 @@ static int object_open_label(struct cur c, struct object_label *label, struct er
 }
 
 /* *trailer: the bytes of the label and the seek table. */
-static int object_read_trailer(const struct cipher *cipher, const char *name, struct span tail,
-                               struct object_label *label, size_t *trailer, struct errmsg *em)
+[[nodiscard]] static int object_read_trailer(const struct cipher *cipher, const char *name,
+                                             struct span tail, struct object_label *label,
+                                             size_t *trailer, struct errmsg *em)
 {
     *label = (struct object_label){.cipher = cipher, .name = name, .body.max = OBJECT_MAX};
     struct cur rest = cur_of(tail.data, tail.len), peek = rest;

@@ -40,19 +40,19 @@ void object_label_free(struct object_label *label);
 #define LOCAL_LABEL(name) __attribute__((cleanup(object_label_free))) struct object_label name = {}
 
 /* Fills the empty buffer `out`, and returns its error. */
-int object_make(const struct cipher *cipher, const char *name, struct span content,
-                struct span record, struct buf *out);
+[[nodiscard]] int object_make(const struct cipher *cipher, const char *name, struct span content,
+                              struct span record, struct buf *out);
 
 /* Reads the label from the last bytes of an object. It keeps `cipher` and `name`. */
-int object_read_label(const struct cipher *cipher, const char *name, struct span tail,
-                      struct object_label *label, struct errmsg *em);
+[[nodiscard]] int object_read_label(const struct cipher *cipher, const char *name, struct span tail,
+                                    struct object_label *label, struct errmsg *em);
 /* Where a frame begins in the object; for label->count, where the label does. */
 uint64_t object_offset(const struct object_label *label, size_t frame);
 /* Appends the content of the frames from `first` to before `end`. `stored` are their bytes. */
-int object_read_frames(const struct object_label *label, size_t first, size_t end,
-                       struct span stored, struct buf *content, struct errmsg *em);
+[[nodiscard]] int object_read_frames(const struct object_label *label, size_t first, size_t end,
+                                     struct span stored, struct buf *content, struct errmsg *em);
 /* Verifies each byte of a whole object, and appends its content and its record. */
-int object_read(const struct cipher *cipher, const char *name, struct span object,
-                struct buf *content, struct buf *record, struct errmsg *em);
+[[nodiscard]] int object_read(const struct cipher *cipher, const char *name, struct span object,
+                              struct buf *content, struct buf *record, struct errmsg *em);
 
 #endif

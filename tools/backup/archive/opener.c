@@ -61,7 +61,8 @@ static bool opener_is_in_archive(const char *url, const char *path)
     return !strncmp(path, dir, n) && (!path[n] || path[n] == '/') && !strstr(path + n, "/.");
 }
 
-static int opener_load_credentials(const struct archive_access *access, struct opener_answer *a)
+[[nodiscard]] static int opener_load_credentials(const struct archive_access *access,
+                                                 struct opener_answer *a)
 {
     const char *file = access->credentials_file;
     struct s3_url url;
@@ -135,7 +136,8 @@ int opener_start(const struct archive_access *access, struct errmsg *em)
 /* ---- the process that asks ---- */
 
 /* Returns false, with errno, if there is no answer. *fd is -1 unless the answer has a file. */
-static bool opener_ask(struct opener_question q, const char *path, struct opener_answer *a, int *fd)
+[[nodiscard]] static bool opener_ask(struct opener_question q, const char *path,
+                                     struct opener_answer *a, int *fd)
 {
     union descriptor_space space = {.bytes = {}};
     struct msghdr message = {.msg_iov = &(struct iovec){a, sizeof *a},

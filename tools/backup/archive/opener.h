@@ -12,15 +12,15 @@
 #include <sys/stat.h>
 
 /* Call it once, while there is only one thread. The opener ends with this process. */
-int opener_start(const struct archive_access *access, struct errmsg *em);
+[[nodiscard]] int opener_start(const struct archive_access *access, struct errmsg *em);
 
 /* Any thread may call these. Without an opener they do the work themselves. */
 
 /* Like open(2) for reading, and stat(2). The opener refuses paths outside the archive. */
-int opener_open(const char *path, int flags);
-int opener_stat(const char *path, struct stat *st);
+[[nodiscard]] int opener_open(const char *path, int flags);
+[[nodiscard]] int opener_stat(const char *path, struct stat *st);
 /* Like s3_credentials_load. The opener uses the file and the profile of its own archive. */
-int opener_credentials(const char *path, const char *profile, struct s3_credentials *out,
-                       struct errmsg *em);
+[[nodiscard]] int opener_credentials(const char *path, const char *profile,
+                                     struct s3_credentials *out, struct errmsg *em);
 
 #endif

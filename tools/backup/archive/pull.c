@@ -94,8 +94,9 @@ static struct download *next_download(const struct pull *p)
     return nullptr;
 }
 
-static int get_bytes(const struct pull *p, struct archive **archive, const struct cache_request *r,
-                     struct buf *bytes, struct errmsg *em)
+[[nodiscard]] static int get_bytes(const struct pull *p, struct archive **archive,
+                                   const struct cache_request *r, struct buf *bytes,
+                                   struct errmsg *em)
 {
     struct archive_name name = {.era = r->era};
     snprintf(name.file, sizeof name.file, "%s", r->name);
@@ -118,8 +119,8 @@ static int get_bytes(const struct pull *p, struct archive **archive, const struc
     return rv;
 }
 
-static int put_blocks(struct pull *p, const struct cache_request *r, struct span bytes,
-                      struct errmsg *em)
+[[nodiscard]] static int put_blocks(struct pull *p, const struct cache_request *r,
+                                    struct span bytes, struct errmsg *em)
 {
     enum cached_kind kind = r->use == CACHE_LOOKUP ? CACHED_LOOKUP : CACHED_STREAM;
     int rv = 0;
@@ -230,7 +231,7 @@ static void take_request(struct pull *p, struct cache_request *r)
 }
 
 /* by name, so that the blocks of a file are mostly taken in their order */
-static int take_requests(struct pull *p, const char *wanted, struct errmsg *em)
+[[nodiscard]] static int take_requests(struct pull *p, const char *wanted, struct errmsg *em)
 {
     struct dirent **names;
     int n = scandir(wanted, &names, nullptr, versionsort);

@@ -8,8 +8,8 @@
 
 /* Runs until a signal ends the process. Returns only if the cache cannot be used. `with_key` is
  * for a downloader (downloader.h), which can no longer read the key file; otherwise NULL. */
-int archive_pull(const struct archive_access *access, const char *cluster,
-                 const struct archive *with_key, const char *data_dir, uint64_t cache_size,
-                 struct errmsg *em);
+[[nodiscard]] int archive_pull(const struct archive_access *access, const char *cluster,
+                               const struct archive *with_key, const char *data_dir,
+                               uint64_t cache_size, struct errmsg *em);
 
 #endif

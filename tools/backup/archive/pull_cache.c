@@ -74,7 +74,7 @@ static bool disk_has_room(const struct pull_cache *c, uint64_t bytes)
     return (uint64_t)disk.f_bavail * disk.f_frsize >= reserve + bytes;
 }
 
-static int make_room(struct pull_cache *c, uint64_t bytes, struct errmsg *em)
+[[nodiscard]] static int make_room(struct pull_cache *c, uint64_t bytes, struct errmsg *em)
 {
     while (c->kinds[CACHED_LOOKUP].bytes + c->kinds[CACHED_STREAM].bytes + bytes > c->limit) {
         if (!remove_a_block(c)) {
@@ -91,7 +91,8 @@ static int make_room(struct pull_cache *c, uint64_t bytes, struct errmsg *em)
 
 /* ---- writing ---- */
 
-static int write_file(const char *path, struct span bytes, bool with_sum, struct errmsg *em)
+[[nodiscard]] static int write_file(const char *path, struct span bytes, bool with_sum,
+                                    struct errmsg *em)
 {
     LOCAL_BUF(sum, CACHE_SUM_SIZE);
     if (with_sum) {
@@ -133,7 +134,7 @@ int pull_cache_put(struct pull_cache *c, enum cached_kind kind, const char *path
 
 /* ---- the directory ---- */
 
-static int make_empty_dir(const char *path, struct errmsg *em)
+[[nodiscard]] static int make_empty_dir(const char *path, struct errmsg *em)
 {
     DIR *dir = mkdir(path, 0700) && errno != EEXIST ? nullptr : opendir(path);
     if (!dir) {

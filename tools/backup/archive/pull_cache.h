@@ -27,11 +27,11 @@ struct pull_cache {
 };
 
 /* Creates the directories, and removes the files of an earlier run. */
-int pull_cache_open(struct pull_cache *cache, const char *data_dir, uint64_t limit,
-                    struct errmsg *em);
+[[nodiscard]] int pull_cache_open(struct pull_cache *cache, const char *data_dir, uint64_t limit,
+                                  struct errmsg *em);
 /* Writes a file that iterators see either whole or not at all. A block gets its checksum. */
-int pull_cache_put(struct pull_cache *cache, enum cached_kind kind, const char *path,
-                   struct span bytes, struct errmsg *em);
+[[nodiscard]] int pull_cache_put(struct pull_cache *cache, enum cached_kind kind, const char *path,
+                                 struct span bytes, struct errmsg *em);
 /* Removes the files that have been there for long. `now` is from clock_seconds. */
 void pull_cache_expire(struct pull_cache *cache, double now);
 

@@ -147,7 +147,7 @@ static void reach_archive(struct push *p)
     }
 }
 
-static int do_chosen_work(struct push *p, bool *more)
+[[nodiscard]] static int do_chosen_work(struct push *p, bool *more)
 {
     int rv = 0;
     remote_limit(archive_remote(p->archive), p->orders.rate);
@@ -217,7 +217,7 @@ static bool take_turn(struct push *p)
     return more && !rv;
 }
 
-static int read_node_id(struct push *p)
+[[nodiscard]] static int read_node_id(struct push *p)
 {
     LOCAL_RESULT(rows);
     LOCAL_STR(sql) = mem_printf("SHOW STATUS LIKE '%s'", STATUS_NAMES[STATUS_node_id]);

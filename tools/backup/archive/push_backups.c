@@ -17,14 +17,14 @@ constexpr int REPEAT_S = 3;
 constexpr int RETRY_S = 15;
 constexpr int STEP_MAX = 1 << 20; /* bytes */
 
-static int push_backup_step(struct push *p, const char *id, const char *step)
+[[nodiscard]] static int push_backup_step(struct push *p, const char *id, const char *step)
 {
     LOCAL_STR(sql) = mem_printf("ALTER BACKUP '%s' %s EPOCH %" PRIu64 " TIME %lld", id, step,
                                 p->orders.epoch, (long long)time(nullptr));
     return push_query(p, sql, nullptr);
 }
 
-static int push_check_backup(struct push *p, const char *id)
+[[nodiscard]] static int push_check_backup(struct push *p, const char *id)
 {
     LOCAL_MANIFEST(m);
     LOCAL_BUF(step, STEP_MAX);
@@ -45,7 +45,7 @@ static int push_check_backup(struct push *p, const char *id)
     return rv ? rv : push_backup_step(p, id, buf_cstr(&step));
 }
 
-static int push_delete_backup(struct push *p, const char *id)
+[[nodiscard]] static int push_delete_backup(struct push *p, const char *id)
 {
     int rv = push_backup_step(p, id, "EXPIRE");
     rv = rv ? rv : backup_delete(p->archive, id, &p->em);

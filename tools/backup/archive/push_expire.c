@@ -20,7 +20,7 @@ constexpr int DELETE_S = 1; /* seconds after which no further file is deleted in
 constexpr int PAUSED = 1;   /* in place of an error: the next turn goes on */
 
 /* Takes "ERA/NAME/" from the start of the list. */
-static bool take_expired(const char **list, struct archive_name *name)
+[[nodiscard]] static bool take_expired(const char **list, struct archive_name *name)
 {
     char *end;
     name->era = strtoull(*list, &end, 10);
@@ -33,7 +33,7 @@ static bool take_expired(const char **list, struct archive_name *name)
     return true;
 }
 
-static int delete_file(struct push *p, const struct archive_name *name)
+[[nodiscard]] static int delete_file(struct push *p, const struct archive_name *name)
 {
     int rv = push_goes_on(p) ? 0 : err_set(&p->em, E_CANCELED, "canceled");
     rv = rv ? rv : pieces_delete_all(p, name);
@@ -42,7 +42,8 @@ static int delete_file(struct push *p, const struct archive_name *name)
 
 /* The archive may have files that the cluster has forgotten, from before a `source reset` or an
  * `archive off`. They are older than `first`, which has expired, and no base backup needs them. */
-static int delete_forgotten(struct push *p, const struct archive_name *first, double until)
+[[nodiscard]] static int delete_forgotten(struct push *p, const struct archive_name *first,
+                                          double until)
 {
     struct archive_file file = {.size = 0};
     int rv = archive_get_closed(p->archive, first, &file, &p->em);
@@ -68,7 +69,7 @@ static int delete_forgotten(struct push *p, const struct archive_name *first, do
 }
 
 /* Deletes for a moment only, so that the newest transactions do not wait for a large expiry. */
-static int delete_expired(struct push *p)
+[[nodiscard]] static int delete_expired(struct push *p)
 {
     char names[sizeof p->orders.expired]; /* the orders change meanwhile */
     struct archive_name first, name;
@@ -91,7 +92,8 @@ static int delete_expired(struct push *p)
 }
 
 /* `i` is the number of the file, counted from the oldest. *time: 0 if it has none. */
-static int find_age(struct push *p, size_t i, const struct archive_name *name, uint32_t *time)
+[[nodiscard]] static int find_age(struct push *p, size_t i, const struct archive_name *name,
+                                  uint32_t *time)
 {
     if (i >= p->n_ages || !archive_same_name(&p->ages[i].name, name)) {
         struct archive_file file = {.size = 0};
@@ -111,7 +113,7 @@ static int find_age(struct push *p, size_t i, const struct archive_name *name, u
 
 /* *stays: the file after the last one that is due; era 0: none is due. *newest: the latest time in
  * the files before it. */
-static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest)
+[[nodiscard]] static int find_due(struct push *p, struct archive_name *stays, uint32_t *newest)
 {
     LOCAL_RESULT(rows);
     uint64_t now = (uint64_t)time(nullptr);

@@ -34,7 +34,7 @@ struct progress {
     double recorded_at;
 };
 
-static int record_progress(struct push *p, struct progress *g)
+[[nodiscard]] static int record_progress(struct push *p, struct progress *g)
 {
     /* Progress lets the nodes purge files. So look first whether the place still has its oldest
      * object: somebody may have emptied it, or a lifecycle rule may be at work. */
@@ -52,8 +52,8 @@ static int record_progress(struct push *p, struct progress *g)
     return rv;
 }
 
-static int advance(struct push *p, struct progress *g, const struct archive_name *name,
-                   uint64_t offset)
+[[nodiscard]] static int advance(struct push *p, struct progress *g,
+                                 const struct archive_name *name, uint64_t offset)
 {
     g->name = *name;
     g->offset = offset;
@@ -100,7 +100,7 @@ void files_forget(struct push *p)
 }
 
 /* E_NOTFOUND: the archive has no closed file of that name. 0: it has the same file. */
-static int compare_with_closed(struct push *p, const struct archive_file *file)
+[[nodiscard]] static int compare_with_closed(struct push *p, const struct archive_file *file)
 {
     LOCAL_DESCRIPTION(there);
     int rv = archive_get_closed(p->archive, &file->name, &there, &p->em);
@@ -116,7 +116,7 @@ static int compare_with_closed(struct push *p, const struct archive_file *file)
 }
 
 /* A recovered cluster may begin an era where the archive goes on with another file. */
-static int check_era_begins(struct push *p, const struct archive_file *file)
+[[nodiscard]] static int check_era_begins(struct push *p, const struct archive_file *file)
 {
     struct archive_name *names = nullptr;
     size_t n = 0;
@@ -148,7 +148,8 @@ static void tell_of_damage(struct push *p)
     (void)node_try(p->node, buf_cstr(&sql), &rows);
 }
 
-static int scan_file(struct push *p, struct archive_file *file, uint32_t sum, uint64_t stored)
+[[nodiscard]] static int scan_file(struct push *p, struct archive_file *file, uint32_t sum,
+                                   uint64_t stored)
 {
     bool is_new = !archive_same_name(&p->name, &file->name);
     int rv = 0;
@@ -179,7 +180,7 @@ static void note_time(struct progress *g, const struct archive_file *file)
 }
 
 /* `rv` is the result of writing the file's index. */
-static int put_description(struct push *p, const struct archive_file *file, int rv)
+[[nodiscard]] static int put_description(struct push *p, const struct archive_file *file, int rv)
 {
     rv = rv ? rv : archive_put_closed(p->archive, file, &p->em);
     if (rv == E_CONTRADICTION) {
@@ -192,7 +193,7 @@ static int put_description(struct push *p, const struct archive_file *file, int 
 }
 
 /* After an error the queue is empty, so that no later object can count as progress. */
-static int finish_oldest(struct push *p, struct progress *g)
+[[nodiscard]] static int finish_oldest(struct push *p, struct progress *g)
 {
     struct upload u;
     int rv = queue_take(p, &u);
@@ -210,7 +211,7 @@ static int finish_oldest(struct push *p, struct progress *g)
     return rv;
 }
 
-static int finish_all(struct push *p, struct progress *g)
+[[nodiscard]] static int finish_all(struct push *p, struct progress *g)
 {
     int rv = 0;
     while (p->queue.n) {
@@ -219,7 +220,7 @@ static int finish_all(struct push *p, struct progress *g)
     return rv;
 }
 
-static int make_room(struct push *p, struct progress *g)
+[[nodiscard]] static int make_room(struct push *p, struct progress *g)
 {
     int rv = 0;
     while (queue_is_full(p)) {
@@ -228,7 +229,7 @@ static int make_room(struct push *p, struct progress *g)
     return rv;
 }
 
-static int queue_segments(struct push *p, uint64_t end, struct progress *g)
+[[nodiscard]] static int queue_segments(struct push *p, uint64_t end, struct progress *g)
 {
     int rv = 0;
     while (!rv && p->segments_end < end) {
@@ -247,8 +248,8 @@ static int queue_segments(struct push *p, uint64_t end, struct progress *g)
 }
 
 /* Takes over the description. */
-static int queue_index(struct push *p, struct archive_file *file, struct archive_name next,
-                       struct progress *g)
+[[nodiscard]] static int queue_index(struct push *p, struct archive_file *file,
+                                     struct archive_name next, struct progress *g)
 {
     struct span index;
     int rv = make_room(p, g);
@@ -262,7 +263,7 @@ static int queue_index(struct push *p, struct archive_file *file, struct archive
     return rv;
 }
 
-static int upload_file(struct push *p, struct row_cursor *in, struct progress *g)
+[[nodiscard]] static int upload_file(struct push *p, struct row_cursor *in, struct progress *g)
 {
     LOCAL_DESCRIPTION(file);
     uint32_t sum = (uint32_t)row_number(in, ARCHIVE_FILE_Sum);

@@ -149,23 +149,23 @@ static inline uint64_t segment_before(uint64_t end)
 /* ---- push_node.c: the statements ---- */
 
 /* Tells the leader this member's state, and renews p->orders. E_AGAIN: no leader answers. */
-int push_report(struct push *p);
+[[nodiscard]] int push_report(struct push *p);
 /* Runs a statement. `rows` may be NULL. E_AGAIN: it has failed for a reason that passes. */
-int push_query(struct push *p, const char *sql, struct result *rows);
+[[nodiscard]] int push_query(struct push *p, const char *sql, struct result *rows);
 /* ALTER ARCHIVE epoch `verb` era 'file' OFFSET offset TIME time */
-int push_record(struct push *p, const char *verb, const struct archive_name *name, uint64_t offset,
-                uint32_t time);
+[[nodiscard]] int push_record(struct push *p, const char *verb, const struct archive_name *name,
+                              uint64_t offset, uint32_t time);
 /* SHOW ARCHIVE FILES `which`, or from the file `from` on if that is not NULL. */
-int push_list_files(struct push *p, const char *which, const struct archive_name *from,
-                    struct result *rows);
+[[nodiscard]] int push_list_files(struct push *p, const char *which,
+                                  const struct archive_name *from, struct result *rows);
 struct archive_name row_file(struct row_cursor *in, enum answer_column era,
                              enum answer_column file);
 
 /* ---- push.c ---- */
 
 struct archive_access place_access(const struct place *place);
-int place_open(const struct place *place, struct archive **out, struct errmsg *em);
-int place_check(struct push *p); /* reads PLACE_NOTE */
+[[nodiscard]] int place_open(const struct place *place, struct archive **out, struct errmsg *em);
+[[nodiscard]] int place_check(struct push *p); /* reads PLACE_NOTE */
 /* For long work, with a struct push: reports every second. False: the work is to be given up. */
 bool push_goes_on(void *arg);
 /* The same while bytes should be moving. It notices if they are not. */
@@ -174,35 +174,35 @@ bool push_transfer_goes_on(void *arg);
 /* ---- push_files.c ---- */
 
 /* Uploads what is due of the next files. *more: further files are due at once. */
-int files_upload(struct push *p, bool *more);
+[[nodiscard]] int files_upload(struct push *p, bool *more);
 void files_forget(struct push *p);
 /* Finds and records the first recoverable second, from orders.untimed on. */
-int files_find_beginning(struct push *p);
+[[nodiscard]] int files_find_beginning(struct push *p);
 
 /* ---- push_queue.c ---- */
 
 bool queue_is_full(const struct push *p);
 /* Begins to write the object. Copies the bytes, and takes over upload->closed. */
-int queue_add(struct push *p, const struct upload *upload, struct span bytes);
+[[nodiscard]] int queue_add(struct push *p, const struct upload *upload, struct span bytes);
 /* Waits for the oldest object, and returns its result. The caller frees upload->closed. */
-int queue_take(struct push *p, struct upload *upload);
+[[nodiscard]] int queue_take(struct push *p, struct upload *upload);
 void queue_cancel(struct push *p); /* empties the queue */
 void queue_close(struct push *p);  /* closes its connections; call it before p->archive is closed */
 
 /* ---- push_pieces.c ---- */
 
-int pieces_list(struct push *p);
+[[nodiscard]] int pieces_list(struct push *p);
 /* Deletes the known pieces of files that the archive has as a whole. */
-int pieces_sweep(struct push *p);
+[[nodiscard]] int pieces_sweep(struct push *p);
 /* Compares the pieces that others have written of the open local file with that file. */
-int pieces_adopt(struct push *p, const struct archive_file *file);
+[[nodiscard]] int pieces_adopt(struct push *p, const struct archive_file *file);
 /* Makes the archive reach the end of the file, whose earlier segments it has. */
-int pieces_extend(struct push *p, const struct archive_file *file);
-int pieces_delete_all(struct push *p, const struct archive_name *name);
+[[nodiscard]] int pieces_extend(struct push *p, const struct archive_file *file);
+[[nodiscard]] int pieces_delete_all(struct push *p, const struct archive_name *name);
 
 /* ---- push_expire.c ---- */
 
-int expire_files(struct push *p, bool *more);
+[[nodiscard]] int expire_files(struct push *p, bool *more);
 
 /* ---- push_backups.c ---- */
 

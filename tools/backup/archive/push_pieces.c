@@ -28,7 +28,7 @@ static void add_piece(struct push *p, const struct archive_piece *piece)
 }
 
 /* The last piece takes its place in the array. */
-static int delete_piece(struct push *p, size_t i)
+[[nodiscard]] static int delete_piece(struct push *p, size_t i)
 {
     int rv = archive_delete_piece(p->archive, &p->pieces[i].piece, &p->em);
     if (!rv) {
@@ -89,7 +89,8 @@ int pieces_sweep(struct push *p)
 }
 
 /* The piece must be of the open local file, and within its scanned part. */
-static int verify_piece(struct push *p, struct known_piece *known, struct span segment)
+[[nodiscard]] static int verify_piece(struct push *p, struct known_piece *known,
+                                      struct span segment)
 {
     const struct archive_piece *piece = &known->piece;
     LOCAL_BUF(bytes, ARCHIVE_SEGMENT);
@@ -172,7 +173,7 @@ static bool is_replaced(const struct archive_piece *piece, const struct archive_
            (piece->from >= by->from || piece->to <= segment_before(by->to));
 }
 
-static int delete_replaced(struct push *p)
+[[nodiscard]] static int delete_replaced(struct push *p)
 {
     int rv = 0;
     for (size_t i = p->n_pieces; !rv && i-- > 0;) {

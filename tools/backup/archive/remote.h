@@ -27,7 +27,8 @@ struct remote;
 
 /* Reads the files and finds the credentials, but sends nothing to the storage. E_INVALID: the URL
  * or a file is invalid. */
-int remote_open(const struct archive_access *access, struct remote **out, struct errmsg *em);
+[[nodiscard]] int remote_open(const struct archive_access *access, struct remote **out,
+                              struct errmsg *em);
 void remote_close(struct remote *remote);            /* NULL is allowed */
 const char *remote_url(const struct remote *remote); /* for messages: without its parameters */
 /* Limits remote_put and remote_get, in bytes per second; 0: no limit. */
@@ -45,24 +46,26 @@ void remote_share_meter(struct remote *remote, const struct remote *other);
 /* Creates a folder directly below the URL; it may exist. In a directory, the other calls fail if
  * the first folder of their key is missing. Otherwise an empty mount point would look like an
  * archive that has nothing, and objects would be written to the disk below it. */
-int remote_create(struct remote *remote, const char *folder, struct errmsg *em);
+[[nodiscard]] int remote_create(struct remote *remote, const char *folder, struct errmsg *em);
 
 /* When it returns 0, the object is durable. E_EXISTS: there is one already, and it was left alone,
  * even by a service that ignores If-None-Match. That may be the work of an earlier attempt. */
-int remote_put(struct remote *remote, const char *key, struct span bytes, struct errmsg *em);
+[[nodiscard]] int remote_put(struct remote *remote, const char *key, struct span bytes,
+                             struct errmsg *em);
 
 #define REMOTE_TAIL UINT64_MAX /* as `from`: the last n bytes, or all if there are fewer */
 /* Appends n bytes at offset `from` to `out`; with n = 0, the whole object. E_NOTFOUND: the storage
  * says that there is no such object. E_CORRUPT: it ends before these bytes do. E_TOOBIG: `out` is
  * too small. */
-int remote_get(struct remote *remote, const char *key, uint64_t from, size_t n, struct buf *out,
-               struct errmsg *em);
-int remote_delete(struct remote *remote, const char *key, struct errmsg *em); /* missing: fine */
+[[nodiscard]] int remote_get(struct remote *remote, const char *key, uint64_t from, size_t n,
+                             struct buf *out, struct errmsg *em);
+/* missing: fine */
+[[nodiscard]] int remote_delete(struct remote *remote, const char *key, struct errmsg *em);
 
 /* Calls each() for the objects below `folder`, which is "" or ends with a slash, in no particular
  * order. Without `deep`, a folder in it is reported once, with a slash at its end. */
-int remote_list(struct remote *remote, const char *folder, bool deep,
-                void (*each)(void *arg, const char *key, uint64_t size), void *arg,
-                struct errmsg *em);
+[[nodiscard]] int remote_list(struct remote *remote, const char *folder, bool deep,
+                              void (*each)(void *arg, const char *key, uint64_t size), void *arg,
+                              struct errmsg *em);
 
 #endif

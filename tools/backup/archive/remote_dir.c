@@ -19,8 +19,8 @@
 constexpr int PUT_ATTEMPTS = 5;
 constexpr int DEPTH_MAX = 16; /* folders; ends a loop of symbolic links */
 
-static int dir_open(struct remote *r, const char *place, const struct archive_access *,
-                    struct errmsg *em)
+[[nodiscard]] static int dir_open(struct remote *r, const char *place,
+                                  const struct archive_access *, struct errmsg *em)
 {
     if (!place[strspn(place, "/")] || strchr(place, '?')) {
         return err_set(em, E_INVALID, "invalid URL: file:// takes a directory, and no parameters");
@@ -40,7 +40,8 @@ static size_t dir_fixed_part(const struct remote *r, const char *key)
     return strlen(r->directory) + (strchr(key, '/') ? 1 + strcspn(key, "/") : 0);
 }
 
-static int dir_check_mounted(const struct remote *r, const char *key, struct errmsg *em)
+[[nodiscard]] static int dir_check_mounted(const struct remote *r, const char *key,
+                                           struct errmsg *em)
 {
     struct stat st;
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
@@ -53,7 +54,7 @@ static int dir_check_mounted(const struct remote *r, const char *key, struct err
                : err_errno(em, errno, "%s", path);
 }
 
-static int dir_create(struct remote *r, const char *folder, struct errmsg *em)
+[[nodiscard]] static int dir_create(struct remote *r, const char *folder, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, folder);
     int rv = dir_check_mounted(r, "", em);
@@ -63,8 +64,8 @@ static int dir_create(struct remote *r, const char *folder, struct errmsg *em)
     return rv ? rv : new_file_sync_path(path, strlen(r->directory), em);
 }
 
-static int dir_write(struct remote *r, const char *path, size_t fixed, struct span bytes,
-                     struct errmsg *em)
+[[nodiscard]] static int dir_write(struct remote *r, const char *path, size_t fixed,
+                                   struct span bytes, struct errmsg *em)
 {
     LOCAL_NEW_FILE(file);
     if (access(path, F_OK) == 0) {
@@ -79,7 +80,8 @@ static int dir_write(struct remote *r, const char *path, size_t fixed, struct sp
     return rv ? rv : new_file_publish(&file, em);
 }
 
-static int dir_put(struct remote *r, const char *key, struct span bytes, struct errmsg *em)
+[[nodiscard]] static int dir_put(struct remote *r, const char *key, struct span bytes,
+                                 struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
     size_t fixed = dir_fixed_part(r, key);
@@ -96,8 +98,8 @@ static int dir_put(struct remote *r, const char *key, struct span bytes, struct 
     return rv == E_NOTFOUND ? E_IO : rv;
 }
 
-static int dir_read(struct remote *r, int fd, uint64_t from, size_t n, struct buf *out,
-                    struct errmsg *em)
+[[nodiscard]] static int dir_read(struct remote *r, int fd, uint64_t from, size_t n,
+                                  struct buf *out, struct errmsg *em)
 {
     struct stat st;
     if (fstat(fd, &st)) {
@@ -130,8 +132,8 @@ static int dir_read(struct remote *r, int fd, uint64_t from, size_t n, struct bu
     return 0;
 }
 
-static int dir_get(struct remote *r, const char *key, uint64_t from, size_t n, struct buf *out,
-                   struct errmsg *em)
+[[nodiscard]] static int dir_get(struct remote *r, const char *key, uint64_t from, size_t n,
+                                 struct buf *out, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
     int fd = opener_open(path, 0);
@@ -148,7 +150,7 @@ static int dir_get(struct remote *r, const char *key, uint64_t from, size_t n, s
     return rv;
 }
 
-static int dir_remove(struct remote *r, const char *key, struct errmsg *em)
+[[nodiscard]] static int dir_remove(struct remote *r, const char *key, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, key);
     if (unlink(path) && errno != ENOENT) {
@@ -163,8 +165,8 @@ static int dir_remove(struct remote *r, const char *key, struct errmsg *em)
     return dir_check_mounted(r, key, em);
 }
 
-static int dir_walk(struct remote *r, const struct remote_listing *listing, const char *folder,
-                    unsigned depth, struct errmsg *em)
+[[nodiscard]] static int dir_walk(struct remote *r, const struct remote_listing *listing,
+                                  const char *folder, unsigned depth, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("%s/%s", r->directory, folder);
     int fd = opener_open(path, O_DIRECTORY);
@@ -206,7 +208,8 @@ static int dir_walk(struct remote *r, const struct remote_listing *listing, cons
     return rv;
 }
 
-static int dir_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em)
+[[nodiscard]] static int dir_list(struct remote *r, const struct remote_listing *listing,
+                                  struct errmsg *em)
 {
     int rv = dir_walk(r, listing, listing->folder, 0, em);
     return rv ? rv : dir_check_mounted(r, listing->folder, em);

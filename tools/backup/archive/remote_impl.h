@@ -52,14 +52,16 @@ struct remote {
 
 /* These call tick() when it is due, and return false if it cancels the call. */
 bool remote_goes_on(struct remote *r);
-bool remote_sleep(struct remote *r, double seconds);
-bool remote_pace(struct remote *r, size_t n); /* waits until the rate allows n more bytes */
+[[nodiscard]] bool remote_sleep(struct remote *r, double seconds);
+/* waits until the rate allows n more bytes */
+[[nodiscard]] bool remote_pace(struct remote *r, size_t n);
 /* How many of n bytes to move before the next remote_pace. */
 size_t remote_portion(const struct remote *r, size_t n);
 
 /* ---- downloader.c ---- */
 
-int downloader_list(struct remote *r, const struct remote_listing *listing, struct errmsg *em);
+[[nodiscard]] int downloader_list(struct remote *r, const struct remote_listing *listing,
+                                  struct errmsg *em);
 void downloader_stop(struct downloader *downloader); /* NULL is allowed */
 
 #endif

@@ -63,8 +63,8 @@ struct s3_request {
     struct buf error_body;
 };
 
-static int s3_open(struct remote *r, const char *place, const struct archive_access *given,
-                   struct errmsg *em)
+[[nodiscard]] static int s3_open(struct remote *r, const char *place,
+                                 const struct archive_access *given, struct errmsg *em)
 {
     struct s3 *s3 = r->s3 = mem_new(sizeof *s3);
     const char *credentials = given->credentials_file, *ca = given->ca_file;
@@ -163,7 +163,7 @@ static size_t s3_on_header(char *data, size_t size, size_t count, void *arg)
     return size * count;
 }
 
-static int s3_on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
+[[nodiscard]] static int s3_on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
 {
     struct s3_request *q = arg;
     if (!remote_goes_on(q->remote)) {
@@ -245,8 +245,8 @@ static CURLcode s3_perform(struct s3_request *q, const char *url, const struct b
     return code;
 }
 
-static int s3_transfer_failed(struct s3_request *q, CURLcode code, const char *reason,
-                              struct errmsg *em)
+[[nodiscard]] static int s3_transfer_failed(struct s3_request *q, CURLcode code, const char *reason,
+                                            struct errmsg *em)
 {
     int rv = q->answer.stopped;
     q->answer.may_pass = true;
@@ -269,7 +269,7 @@ static int s3_transfer_failed(struct s3_request *q, CURLcode code, const char *r
     return err_set(em, is_unreachable ? E_REFUSED : E_RESET, "%s", reason);
 }
 
-static int s3_service_failed(struct s3_request *q, struct errmsg *em)
+[[nodiscard]] static int s3_service_failed(struct s3_request *q, struct errmsg *em)
 {
     struct s3 *s3 = q->remote->s3;
     struct s3_answer *answer = &q->answer;
@@ -316,7 +316,7 @@ static int s3_service_failed(struct s3_request *q, struct errmsg *em)
 }
 
 /* Sends the request once. 0: the status says success. */
-static int s3_send(struct s3_request *q, struct errmsg *em)
+[[nodiscard]] static int s3_send(struct s3_request *q, struct errmsg *em)
 {
     struct s3 *s3 = q->remote->s3;
     /* A file is invalid for a moment while it is rewritten; its previous keys are used then. */
@@ -352,8 +352,9 @@ static int s3_send(struct s3_request *q, struct errmsg *em)
     return q->answer.status / 100 == 2 ? 0 : s3_service_failed(q, em);
 }
 
-static int s3_repeat(struct s3_request *q, int (*attempt)(struct s3_request *, struct errmsg *),
-                     struct errmsg *em)
+[[nodiscard]] static int s3_repeat(struct s3_request *q,
+                                   int (*attempt)(struct s3_request *, struct errmsg *),
+                                   struct errmsg *em)
 {
     double pause = 0.1;
     for (int attempts = 1, stalls = 0;; attempts++, pause *= 3) {
@@ -370,7 +371,7 @@ static int s3_repeat(struct s3_request *q, int (*attempt)(struct s3_request *, s
 
 /* ---- the calls ---- */
 
-static int s3_put_once(struct s3_request *q, struct errmsg *em)
+[[nodiscard]] static int s3_put_once(struct s3_request *q, struct errmsg *em)
 {
     /* Not HEAD: its answer has no body, which would say why it has failed. */
     struct s3_request probe = {.remote = q->remote, .method = "GET", .key = q->key, .n = 1};
@@ -382,14 +383,16 @@ static int s3_put_once(struct s3_request *q, struct errmsg *em)
     return rv == E_NOTFOUND ? s3_send(q, em) : rv;
 }
 
-static int s3_put(struct remote *r, const char *key, struct span bytes, struct errmsg *em)
+[[nodiscard]] static int s3_put(struct remote *r, const char *key, struct span bytes,
+                                struct errmsg *em)
 {
     struct s3_request q = {.remote = r, .method = "PUT", .key = key, .body = bytes};
     return s3_repeat(&q, s3_put_once, em);
 }
 
 /* Reads "bytes FIRST-LAST/SIZE". */
-static bool s3_read_range(const char *text, uint64_t *first, uint64_t *last, uint64_t *size)
+[[nodiscard]] static bool s3_read_range(const char *text, uint64_t *first, uint64_t *last,
+                                        uint64_t *size)
 {
     char *end;
     if (strncmp(text, "bytes ", 6) != 0) {
@@ -401,7 +404,7 @@ static bool s3_read_range(const char *text, uint64_t *first, uint64_t *last, uin
     return !*end && *first <= *last && *last < *size;
 }
 
-static int s3_get_once(struct s3_request *q, struct errmsg *em)
+[[nodiscard]] static int s3_get_once(struct s3_request *q, struct errmsg *em)
 {
     int rv = s3_send(q, em);
     if (rv) {
@@ -424,8 +427,8 @@ static int s3_get_once(struct s3_request *q, struct errmsg *em)
     return ok ? 0 : err_set(em, E_IO, "the service did not send the requested range");
 }
 
-static int s3_get(struct remote *r, const char *key, uint64_t from, size_t n, struct buf *out,
-                  struct errmsg *em)
+[[nodiscard]] static int s3_get(struct remote *r, const char *key, uint64_t from, size_t n,
+                                struct buf *out, struct errmsg *em)
 {
     struct s3_request q = {.remote = r,
                            .method = "GET",
@@ -437,14 +440,14 @@ static int s3_get(struct remote *r, const char *key, uint64_t from, size_t n, st
     return s3_repeat(&q, s3_get_once, em);
 }
 
-static int s3_remove(struct remote *r, const char *key, struct errmsg *em)
+[[nodiscard]] static int s3_remove(struct remote *r, const char *key, struct errmsg *em)
 {
     struct s3_request q = {.remote = r, .method = "DELETE", .key = key};
     int rv = s3_repeat(&q, s3_send, em);
     return rv == E_NOTFOUND ? 0 : rv;
 }
 
-static int s3_list_once(struct s3_request *q, struct errmsg *em)
+[[nodiscard]] static int s3_list_once(struct s3_request *q, struct errmsg *em)
 {
     char next[S3_TOKEN_SIZE];
     int rv = s3_send(q, em);
@@ -470,7 +473,8 @@ static void s3_list_key(void *arg, const char *key, uint64_t size)
     }
 }
 
-static int s3_list(struct remote *r, const struct remote_listing *asked, struct errmsg *em)
+[[nodiscard]] static int s3_list(struct remote *r, const struct remote_listing *asked,
+                                 struct errmsg *em)
 {
     LOCAL_STR(start) = mem_printf("%s%s", r->s3->url.prefix, asked->folder);
     struct s3_listing listing = {asked, start, strlen(r->s3->url.prefix)};

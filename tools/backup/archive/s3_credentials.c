@@ -24,7 +24,7 @@ static char *credentials_trim(char *text)
 }
 
 /* The value goes into a header, so it must not contain a line break. */
-static bool credentials_copy(char *to, size_t size, const char *value)
+[[nodiscard]] static bool credentials_copy(char *to, size_t size, const char *value)
 {
     size_t n = value ? strlen(value) : 0;
     struct cur c = cur_of(value ? value : "", n);
@@ -61,8 +61,8 @@ static void credentials_find(char *text, const char *profile, const char *values
 }
 
 /* E_NOTFOUND, without a message: a key is missing. */
-static int credentials_take(const char *values[CREDENTIAL_PARTS], const char *origin,
-                            struct s3_credentials *out, struct errmsg *em)
+[[nodiscard]] static int credentials_take(const char *values[CREDENTIAL_PARTS], const char *origin,
+                                          struct s3_credentials *out, struct errmsg *em)
 {
     if (!values[0] || !values[0][0] || !values[1] || !values[1][0]) {
         return E_NOTFOUND;
@@ -82,8 +82,8 @@ static int credentials_take(const char *values[CREDENTIAL_PARTS], const char *or
 }
 
 /* E_NOTFOUND: the file is unreadable, or has no keys for the profile. */
-static int credentials_from_file(const char *path, const char *profile, struct s3_credentials *out,
-                                 struct errmsg *em)
+[[nodiscard]] static int credentials_from_file(const char *path, const char *profile,
+                                               struct s3_credentials *out, struct errmsg *em)
 {
     const char *values[CREDENTIAL_PARTS] = {};
     LOCAL_SECRET(text, CREDENTIALS_FILE_MAX);
@@ -104,7 +104,7 @@ static int credentials_from_file(const char *path, const char *profile, struct s
     return rv;
 }
 
-static int credentials_from_environment(struct s3_credentials *out, struct errmsg *em)
+[[nodiscard]] static int credentials_from_environment(struct s3_credentials *out, struct errmsg *em)
 {
     const char *values[CREDENTIAL_PARTS];
     for (size_t i = 0; i < CREDENTIAL_PARTS; i++) {
@@ -120,8 +120,8 @@ static int credentials_from_environment(struct s3_credentials *out, struct errms
 
 /* A profile that the operator has named must exist, or a typing error would select another
  * identity. */
-static int credentials_from_shared_file(const char *profile, struct s3_credentials *out,
-                                        struct errmsg *em)
+[[nodiscard]] static int credentials_from_shared_file(const char *profile,
+                                                      struct s3_credentials *out, struct errmsg *em)
 {
     LOCAL_STR(usual) = mem_printf("%s/.aws/credentials", s3_variable("HOME", "/nonexistent"));
     profile = profile[0] ? profile : s3_variable("AWS_PROFILE", "default");

@@ -11,7 +11,7 @@
 /* Call it before each request, because credentials change while a program runs. `path` may be NULL,
  * and `profile` may be "". After a failure `out` is unchanged. E_INVALID: credentials are missing
  * or misconfigured. E_IO: the service that supplies them has failed. */
-int s3_credentials_load(const char *path, const char *profile, struct s3_credentials *out,
-                        struct errmsg *em);
+[[nodiscard]] int s3_credentials_load(const char *path, const char *profile,
+                                      struct s3_credentials *out, struct errmsg *em);
 
 #endif

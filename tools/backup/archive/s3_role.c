@@ -47,7 +47,7 @@ static bool role_is_word(const char *text)
     return n && !text[n];
 }
 
-static bool role_json_skip(struct cur *c, uint8_t expected)
+[[nodiscard]] static bool role_json_skip(struct cur *c, uint8_t expected)
 {
     while (isspace(cur_peek_u8(c))) {
         cur_skip(c, 1);
@@ -68,7 +68,7 @@ static char role_json_escape(struct cur *c)
 }
 
 /* Copies a string member of a flat JSON object. */
-static bool role_json_text(struct span json, const char *name, char *to, size_t size)
+[[nodiscard]] static bool role_json_text(struct span json, const char *name, char *to, size_t size)
 {
     LOCAL_STR(key) = mem_printf("\"%s\"", name);
     const uint8_t *found = json.len ? memmem(json.data, json.len, key, strlen(key)) : nullptr;
@@ -90,13 +90,14 @@ static bool role_json_text(struct span json, const char *name, char *to, size_t 
     return false;
 }
 
-static bool role_field(struct span answer, bool is_xml, const char *name, char *to, size_t size)
+[[nodiscard]] static bool role_field(struct span answer, bool is_xml, const char *name, char *to,
+                                     size_t size)
 {
     return (is_xml ? s3_read_element : role_json_text)(answer, name, to, size) && role_is_word(to);
 }
 
 /* Reads a time in the format of RFC 3339. */
-static bool role_parse_time(const char *text, time_t *out)
+[[nodiscard]] static bool role_parse_time(const char *text, time_t *out)
 {
     struct tm tm = {}, zone = {};
     const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
@@ -131,7 +132,7 @@ static size_t role_on_body(char *data, size_t size, size_t count, void *arg)
     return answer->err ? 0 : size * count;
 }
 
-static int role_send(struct role_request q, struct buf *answer, struct errmsg *em)
+[[nodiscard]] static int role_send(struct role_request q, struct buf *answer, struct errmsg *em)
 {
     CURL *curl = curl_easy_init();
     if (!curl) {
@@ -184,7 +185,7 @@ static const char *role_trim(struct buf *text)
 }
 
 /* The platform replaces a token file regularly, so each renewal reads it again. */
-static int role_read_token(const char *path, struct buf *token, struct errmsg *em)
+[[nodiscard]] static int role_read_token(const char *path, struct buf *token, struct errmsg *em)
 {
     int rv = input_read_path(path, token);
     return rv ? err_set(em, E_IO, "cannot read %s: %s", path,
@@ -194,7 +195,7 @@ static int role_read_token(const char *path, struct buf *token, struct errmsg *e
 
 /* ---- the three services ---- */
 
-static int role_ask_sts(const char *token_file, struct buf *answer, struct errmsg *em)
+[[nodiscard]] static int role_ask_sts(const char *token_file, struct buf *answer, struct errmsg *em)
 {
     const char *arn = s3_variable("AWS_ROLE_ARN", nullptr);
     if (!arn) {
@@ -241,7 +242,7 @@ static bool role_is_safe_agent(const char *url)
     return is_safe;
 }
 
-static int role_ask_agent(const char *url, struct buf *answer, struct errmsg *em)
+[[nodiscard]] static int role_ask_agent(const char *url, struct buf *answer, struct errmsg *em)
 {
     if (!role_is_safe_agent(url)) {
         return err_set(em, E_INVALID, "its URL must use https, or a local address");
@@ -260,7 +261,7 @@ static int role_ask_agent(const char *url, struct buf *answer, struct errmsg *em
     return rv ? rv : role_send(q, answer, em);
 }
 
-static int role_ask_instance(struct buf *answer, struct errmsg *em)
+[[nodiscard]] static int role_ask_instance(struct buf *answer, struct errmsg *em)
 {
     if (strcasecmp(s3_variable("AWS_EC2_METADATA_DISABLED", ""), "true") == 0) {
         return err_set(em, E_INVALID, "AWS_EC2_METADATA_DISABLED is set");
@@ -298,7 +299,7 @@ static int role_ask_instance(struct buf *answer, struct errmsg *em)
 
 /* Asks the first service that is configured. Its failure is final: the next one would supply a
  * different identity. */
-static int role_fetch(struct s3_credentials *out, time_t *expires, struct errmsg *em)
+[[nodiscard]] static int role_fetch(struct s3_credentials *out, time_t *expires, struct errmsg *em)
 {
     const char *token_file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE", nullptr);
     const char *relative = s3_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", nullptr);
@@ -333,7 +334,7 @@ static struct {
     time_t expires, renew_at;
 } role = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static int role_renew(struct errmsg *em)
+[[nodiscard]] static int role_renew(struct errmsg *em)
 {
     struct s3_credentials fresh = {};
     time_t expires = 0;

@@ -10,11 +10,12 @@
 #include "tools/backup/archive/s3_sign.h"
 
 /* May block for some seconds. The errors are those of s3_credentials_load. */
-int s3_role_credentials(struct s3_credentials *out, struct errmsg *em);
+[[nodiscard]] int s3_role_credentials(struct s3_credentials *out, struct errmsg *em);
 
 /* Parses the XML of STS, or the JSON of the two other services. On success every value is safe to
  * put into a header. */
-bool s3_role_parse(struct span answer, bool is_xml, struct s3_credentials *out, time_t *expires);
+[[nodiscard]] bool s3_role_parse(struct span answer, bool is_xml, struct s3_credentials *out,
+                                 time_t *expires);
 
 /* Returns an environment variable, or `otherwise` if it is unset or empty. */
 const char *s3_variable(const char *name, const char *otherwise);

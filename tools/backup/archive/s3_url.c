@@ -14,7 +14,7 @@ constexpr int TIMEOUT_MAX = 3600;
 
 /* Copies a text without the slashes at its end. False: it is empty, too long, or has a character
  * that is not allowed. */
-static bool url_copy(char *to, size_t size, const char *text, const char *allowed)
+[[nodiscard]] static bool url_copy(char *to, size_t size, const char *text, const char *allowed)
 {
     size_t n = strlen(text);
     while (n && text[n - 1] == '/') {
@@ -24,8 +24,8 @@ static bool url_copy(char *to, size_t size, const char *text, const char *allowe
     return n && n < size && strspn(text, allowed) >= n;
 }
 
-static int url_set_parameter(struct s3_url *url, const char *name, const char *value,
-                             struct errmsg *em)
+[[nodiscard]] static int url_set_parameter(struct s3_url *url, const char *name, const char *value,
+                                           struct errmsg *em)
 {
     const char *expected;
     bool ok;

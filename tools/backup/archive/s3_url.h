@@ -16,7 +16,7 @@ struct s3_url {
 };
 
 /* `text` is what follows "s3://". A message never repeats it, because it may contain a password. */
-int s3_url_parse(const char *text, struct s3_url *url, struct errmsg *em);
+[[nodiscard]] int s3_url_parse(const char *text, struct s3_url *url, struct errmsg *em);
 /* Appends the host and the path of an object; with `key` NULL, those of the bucket. */
 void s3_url_locate(const struct s3_url *url, const char *key, struct buf *host, struct buf *path);
 

@@ -11,7 +11,7 @@
 constexpr int S3_KEY_SIZE = 1025; /* bytes, with the NUL */
 
 /* Skips `text` and what is before it. *before gets those bytes. */
-static bool xml_skip_past(struct cur *c, const char *text, struct cur *before)
+[[nodiscard]] static bool xml_skip_past(struct cur *c, const char *text, struct cur *before)
 {
     const uint8_t *found = cur_left(c) ? memmem(c->p, cur_left(c), text, strlen(text)) : nullptr;
     if (!found) {
@@ -63,7 +63,7 @@ static char xml_entity(struct cur *c)
 }
 
 /* Copies the text of the first element of this name. False: there is none, or it is too long. */
-static bool xml_text(struct cur within, const char *name, char *to, size_t size)
+[[nodiscard]] static bool xml_text(struct cur within, const char *name, char *to, size_t size)
 {
     struct cur c;
     size_t n = 0;

@@ -12,13 +12,14 @@ struct s3_error {
 };
 
 /* Copies the text of the first element of this name. False: there is none, or it is too long. */
-bool s3_read_element(struct span xml, const char *name, char *to, size_t size);
+[[nodiscard]] bool s3_read_element(struct span xml, const char *name, char *to, size_t size);
 void s3_read_error(struct span xml, struct s3_error *error);
 
 /* Reads a page of ListObjectsV2. each() gets the keys, and the common prefixes with size 0; it may
  * be NULL. `next` becomes the token for the next page, or "" after the last one. False: the page is
  * incomplete or invalid. */
-bool s3_read_page(struct span xml, void (*each)(void *arg, const char *key, uint64_t size),
-                  void *arg, char next[S3_TOKEN_SIZE]);
+[[nodiscard]] bool s3_read_page(struct span xml,
+                                void (*each)(void *arg, const char *key, uint64_t size), void *arg,
+                                char next[S3_TOKEN_SIZE]);
 
 #endif

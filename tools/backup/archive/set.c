@@ -29,7 +29,7 @@ struct setting_up {
 };
 
 /* All statements of a trial may be repeated, so it survives an election. */
-static int ask_leader(struct setting_up *s, const char *sql, struct result *rows)
+[[nodiscard]] static int ask_leader(struct setting_up *s, const char *sql, struct result *rows)
 {
     double until = clock_seconds() + s->node->timeout;
     int outcome;
@@ -40,7 +40,7 @@ static int ask_leader(struct setting_up *s, const char *sql, struct result *rows
     return outcome;
 }
 
-static int alter_trial(struct setting_up *s, const char *rest)
+[[nodiscard]] static int alter_trial(struct setting_up *s, const char *rest)
 {
     LOCAL_RESULT(rows);
     LOCAL_BUF(sql, 8192);
@@ -62,7 +62,7 @@ static bool is_step_over(const struct setting_up *s, enum trial_step step, doubl
 }
 
 /* Prints nothing. */
-static int run_step(struct setting_up *s, enum trial_step step, unsigned seconds)
+[[nodiscard]] static int run_step(struct setting_up *s, enum trial_step step, unsigned seconds)
 {
     char words[32];
     double began = clock_seconds();
@@ -75,7 +75,7 @@ static int run_step(struct setting_up *s, enum trial_step step, unsigned seconds
     return outcome;
 }
 
-static int pass_step(struct setting_up *s, enum trial_step step)
+[[nodiscard]] static int pass_step(struct setting_up *s, enum trial_step step)
 {
     int outcome = node_report(s->node, run_step(s, step, STEP_S));
     for (struct row_cursor in = {.rows = &s->members}; in.row < s->members.nrows; in.row++) {
@@ -99,7 +99,7 @@ static int pass_step(struct setting_up *s, enum trial_step step)
     return outcome;
 }
 
-static int check_keys(struct setting_up *s, bool force)
+[[nodiscard]] static int check_keys(struct setting_up *s, bool force)
 {
     const char *key = rows_text(&s->members, 0, UPLOADER_Key_id);
     LOCAL_RESULT(now);
@@ -125,7 +125,7 @@ static int check_keys(struct setting_up *s, bool force)
         old[0] ? "Name its key with --key-file" : "Leave out --key-file");
 }
 
-static int accept_place(struct setting_up *s, bool force, bool dry_run)
+[[nodiscard]] static int accept_place(struct setting_up *s, bool force, bool dry_run)
 {
     LOCAL_BUF(words, 4096);
     sql_literal(&words, "ACCEPT ", rows_text(&s->members, 0, UPLOADER_Key_id));
@@ -136,7 +136,7 @@ static int accept_place(struct setting_up *s, bool force, bool dry_run)
     return node_report(s->node, alter_trial(s, buf_cstr(&words)));
 }
 
-static int check_access(const struct archive_access *access)
+[[nodiscard]] static int check_access(const struct archive_access *access)
 {
     const char *const paths[] = {access->credentials_file, access->ca_file, access->key_file};
     /* The URL is shown by status, so it must not have a password. Nor is it repeated here. */
@@ -155,7 +155,7 @@ static int check_access(const struct archive_access *access)
     return OUTCOME_OK;
 }
 
-static int begin_trial(struct setting_up *s, const struct archive_access *access)
+[[nodiscard]] static int begin_trial(struct setting_up *s, const struct archive_access *access)
 {
     LOCAL_BUF(words, 4096);
     sql_literal(&words, "BEGIN ", access->url);

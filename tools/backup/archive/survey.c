@@ -128,8 +128,8 @@ static void survey_print_difference(const struct gtid_set *end, const struct gti
 
 /* The index is written just before the description, and expires before it. So an index alone, with
  * a later file after it, means that the description was lost. */
-static int survey_find_lost_description(struct survey *s, struct surveyed_file *file,
-                                        struct errmsg *em)
+[[nodiscard]] static int survey_find_lost_description(struct survey *s, struct surveyed_file *file,
+                                                      struct errmsg *em)
 {
     struct layout_object object = {.kind = LAYOUT_DESCRIPTION, .name = file->file.previous};
     int rv = archive_get_object(s->archive, &object, nullptr, nullptr, em);
@@ -147,8 +147,8 @@ static int survey_find_lost_description(struct survey *s, struct surveyed_file *
 }
 
 /* `before` is the file before it in the archive, or NULL. */
-static int survey_check_link(struct survey *s, const struct surveyed_file *before,
-                             struct surveyed_file *file, struct errmsg *em)
+[[nodiscard]] static int survey_check_link(struct survey *s, const struct surveyed_file *before,
+                                           struct surveyed_file *file, struct errmsg *em)
 {
     const struct archive_name *previous = &file->file.previous;
     bool is_next = before && layout_compare_names(previous, &before->name) == 0;
@@ -187,8 +187,8 @@ static bool survey_is_named(const char *word, const struct archive_name *name)
 }
 
 /* Keeps the chosen names. */
-static int survey_choose(const struct survey *s, struct archive_name *names, size_t *n,
-                         struct errmsg *em)
+[[nodiscard]] static int survey_choose(const struct survey *s, struct archive_name *names,
+                                       size_t *n, struct errmsg *em)
 {
     bool *is_chosen = mem_array(*n + 1, sizeof *is_chosen);
     int rv = 0;
@@ -224,7 +224,7 @@ static int survey_compare_files(const void *a, const void *b)
 }
 
 /* Replaces the files by those of a new listing. The results for sound files stay. */
-static int survey_list_again(struct survey *s, struct errmsg *em)
+[[nodiscard]] static int survey_list_again(struct survey *s, struct errmsg *em)
 {
     struct archive_name *names;
     size_t n;
@@ -271,7 +271,7 @@ static void survey_drop_leftovers(struct survey *s)
 }
 
 /* If every file is refused, then the key is wrong, and not the archive. */
-static int survey_check_access(const struct survey *s, struct errmsg *em)
+[[nodiscard]] static int survey_check_access(const struct survey *s, struct errmsg *em)
 {
     const struct damage *refusal = nullptr;
     for (size_t i = 0; i < s->n; i++) {
@@ -284,7 +284,8 @@ static int survey_check_access(const struct survey *s, struct errmsg *em)
     return refusal ? err_set(em, E_DENIED, "%s", refusal->text) : 0;
 }
 
-static int survey_round(struct survey *s, const struct survey_work *examine, struct errmsg *em)
+[[nodiscard]] static int survey_round(struct survey *s, const struct survey_work *examine,
+                                      struct errmsg *em)
 {
     int rv = survey_list_again(s, em);
     rv = rv ? rv : survey_for_each(s, examine, em);

@@ -44,10 +44,11 @@ struct survey {
 };
 
 /* Each of these three fills the survey. Damage does not make them fail: it is in the files. */
-int survey_list(struct survey *s, struct errmsg *em);   /* reads only the descriptions */
-int survey_verify(struct survey *s, struct errmsg *em); /* reads everything */
+/* reads only the descriptions */
+[[nodiscard]] int survey_list(struct survey *s, struct errmsg *em);
+[[nodiscard]] int survey_verify(struct survey *s, struct errmsg *em); /* reads everything */
 /* Writes the files to DIRECTORY/ERA/NAME. A file that is there already is compared, and stays. */
-int survey_fetch(struct survey *s, const char *directory, struct errmsg *em);
+[[nodiscard]] int survey_fetch(struct survey *s, const char *directory, struct errmsg *em);
 
 void survey_free(struct survey *s);
 #define LOCAL_SURVEY(name) __attribute__((cleanup(survey_free))) struct survey name

@@ -14,22 +14,25 @@ struct survey_work {
 };
 
 /* Lists the files, does `examine` for each of them, and finds the gaps. */
-int survey_run(struct survey *s, const struct survey_work *examine, struct errmsg *em);
+[[nodiscard]] int survey_run(struct survey *s, const struct survey_work *examine,
+                             struct errmsg *em);
 /* Does the work for each file that is not marked as examined, and marks it. */
-int survey_for_each(struct survey *s, const struct survey_work *work, struct errmsg *em);
+[[nodiscard]] int survey_for_each(struct survey *s, const struct survey_work *work,
+                                  struct errmsg *em);
 /* Makes that work end with E_CANCELED. A signal handler may call it. */
 void survey_cancel(int signal);
 bool survey_is_canceled(void);
 
 /* The `run` that reads a file's description. */
-int survey_describe(const void *arg, struct archive *a, struct surveyed_file *file,
-                    struct errmsg *em);
+[[nodiscard]] int survey_describe(const void *arg, struct archive *a, struct surveyed_file *file,
+                                  struct errmsg *em);
 /* Takes `key`, which may be NULL. */
 void survey_add_damage(struct surveyed_file *file, enum damage_kind kind, char *key,
                        const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 /* If the result `rv` of a read means damage, notes that and returns 0. Otherwise returns `rv`.
  * `object` may be NULL. */
-int survey_note_result(struct archive *a, struct surveyed_file *file,
-                       const struct layout_object *object, int rv, const struct errmsg *em);
+[[nodiscard]] int survey_note_result(struct archive *a, struct surveyed_file *file,
+                                     const struct layout_object *object, int rv,
+                                     const struct errmsg *em);
 
 #endif

@@ -39,7 +39,7 @@ static bool trial_goes_on(void *arg)
     return p->orders.trial == p->trial.id;
 }
 
-static int write_own_note(struct push *p)
+[[nodiscard]] static int write_own_note(struct push *p)
 {
     LOCAL_STR(name) = note_name(p, p->node_id);
     LOCAL_BUF(note, NOTE_MAX);
@@ -59,7 +59,7 @@ static int write_own_note(struct push *p)
                : err_wrap(&p->em, rv, "cannot read what this cluster previously archived there");
 }
 
-static int read_other_notes(struct push *p)
+[[nodiscard]] static int read_other_notes(struct push *p)
 {
     LOCAL_RESULT(rows);
     int rv = push_query(p, "SHOW ARCHIVE MEMBERS", &rows);
@@ -124,7 +124,7 @@ static bool has_whole_file(const struct listing *l, const struct archive_name *n
     return file && file->has_description && file->has_index && file->bytes == size;
 }
 
-static int find_in_listing(struct push *p, const struct listing *l)
+[[nodiscard]] static int find_in_listing(struct push *p, const struct listing *l)
 {
     struct archive_name *name = &p->trial.lacking;
     bool has = p->orders.place.url[0];
@@ -145,7 +145,7 @@ static int find_in_listing(struct push *p, const struct listing *l)
 }
 
 /* The listing also proves a permission that each uploader needs. */
-static int find_lacking_file(struct push *p)
+[[nodiscard]] static int find_lacking_file(struct push *p)
 {
     struct archive *archive = p->trial.archive;
     struct archive_name *names = nullptr;
@@ -168,7 +168,7 @@ static int find_lacking_file(struct push *p)
     return rv;
 }
 
-static int do_trial_step(struct push *p, enum trial_step step)
+[[nodiscard]] static int do_trial_step(struct push *p, enum trial_step step)
 {
     LOCAL_STR(own) = note_name(p, p->node_id);
     /* a program that was started again has missed the first step */

@@ -12,10 +12,10 @@ struct set_options {
 };
 
 /* set.c: lets all members try the place, and makes it the archive. *members: how many they are. */
-int upload_set(struct node *node, const struct archive_access *access,
-               const struct set_options *options, size_t *members);
+[[nodiscard]] int upload_set(struct node *node, const struct archive_access *access,
+                             const struct set_options *options, size_t *members);
 
 /* push.c: does the work of one member, until its node ends. */
-int upload_push(struct node *node, const char *data_dir);
+[[nodiscard]] int upload_push(struct node *node, const char *data_dir);
 
 #endif

@@ -12,7 +12,8 @@
 
 constexpr int VERIFY_THREADS = 8;
 
-static int verify_segments(struct archive *a, struct surveyed_file *file, struct errmsg *em)
+[[nodiscard]] static int verify_segments(struct archive *a, struct surveyed_file *file,
+                                         struct errmsg *em)
 {
     LOCAL_BUF(bytes, OBJECT_MAX);
     uint32_t sum = 0;
@@ -31,7 +32,8 @@ static int verify_segments(struct archive *a, struct surveyed_file *file, struct
     return rv;
 }
 
-static int verify_index(struct archive *a, struct surveyed_file *file, struct errmsg *em)
+[[nodiscard]] static int verify_index(struct archive *a, struct surveyed_file *file,
+                                      struct errmsg *em)
 {
     LOCAL_BUF(index, OBJECT_MAX);
     struct layout_object object = {.kind = LAYOUT_INDEX, .name = file->name};
@@ -44,7 +46,8 @@ static int verify_index(struct archive *a, struct surveyed_file *file, struct er
 }
 
 /* For a file that is open, or whose description is damaged: reads what is there. */
-static int verify_parts(struct archive *a, struct surveyed_file *file, struct errmsg *em)
+[[nodiscard]] static int verify_parts(struct archive *a, struct surveyed_file *file,
+                                      struct errmsg *em)
 {
     LOCAL_OBJECTS(parts);
     LOCAL_ARCHIVE_FILE(closed);
@@ -68,15 +71,16 @@ static int verify_parts(struct archive *a, struct surveyed_file *file, struct er
 }
 
 /* A mark of expiry that is not authentic is ignored, but the operator should know about it. */
-static int verify_mark(struct archive *a, struct surveyed_file *file, struct errmsg *em)
+[[nodiscard]] static int verify_mark(struct archive *a, struct surveyed_file *file,
+                                     struct errmsg *em)
 {
     struct layout_object mark = {.kind = LAYOUT_EXPIRED, .name = file->name};
     int rv = archive_get_object(a, &mark, nullptr, nullptr, em);
     return rv == E_NOTFOUND ? 0 : survey_note_result(a, file, &mark, rv, em);
 }
 
-static int verify_file(const void *arg, struct archive *a, struct surveyed_file *file,
-                       struct errmsg *em)
+[[nodiscard]] static int verify_file(const void *arg, struct archive *a, struct surveyed_file *file,
+                                     struct errmsg *em)
 {
     int rv = survey_describe(arg, a, file, em);
     if (!rv && file->file.is_closed) {

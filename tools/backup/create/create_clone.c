@@ -84,7 +84,8 @@ static bool staging_install_plugin(struct run *r, struct server *s)
     return run_ok(r);
 }
 
-static int staging_find_recent(const char *, const struct stat *st, int type, struct FTW *)
+[[nodiscard]] static int staging_find_recent(const char *, const struct stat *st, int type,
+                                             struct FTW *)
 {
     return type == FTW_F && st->st_mtime + APPLIER_STALL_S > time(nullptr);
 }

@@ -53,14 +53,15 @@ char *backup_host_path(const char *dir, const char *name)
 }
 
 /* The files name commands and paths, so root ignores those that another user controls. */
-static bool host_read(const char *dir, const char *name, struct buf *text)
+[[nodiscard]] static bool host_read(const char *dir, const char *name, struct buf *text)
 {
     LOCAL_STR(path) = backup_host_path(dir, name);
     struct owner owner;
     return file_read_config(path, text, &owner) && owner.uid == geteuid();
 }
 
-static bool host_find_value(struct buf *text, const char *name, char *value, size_t size)
+[[nodiscard]] static bool host_find_value(struct buf *text, const char *name, char *value,
+                                          size_t size)
 {
     LOCAL_STR(before) = mem_printf("\n%s = ", name);
     const char *at = strstr(buf_cstr(text), before);

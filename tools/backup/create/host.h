@@ -22,9 +22,9 @@ struct backup_host {
  */
 
 /* Sets the fields that are NULL. False: this user has no configuration on this host. */
-bool backup_host_load(const char *dir, struct backup_host *host);
+[[nodiscard]] bool backup_host_load(const char *dir, struct backup_host *host);
 /* Gives `node` the host's account and the nodes' addresses. False: there is no account. */
-bool backup_host_use_account(const char *dir, struct node *node);
+[[nodiscard]] bool backup_host_use_account(const char *dir, struct node *node);
 /* Asks the cluster for its current nodes and stores them, and replaces the host's password during a
  * rotation. Call backup_host_use_account first. A failure does not fail the command. */
 void backup_host_renew_nodes(struct node *node);

@@ -128,7 +128,7 @@ static void program_find_installation(const char *program, char path[PATH_MAX])
     }
 }
 
-static int program_confine(const struct program_options *o, struct errmsg *em)
+[[nodiscard]] static int program_confine(const struct program_options *o, struct errmsg *em)
 {
     struct confinement c = *o->confinement;
     char installation[PATH_MAX];
@@ -159,7 +159,7 @@ static void program_set_environment(const char *const *extra)
     }
 }
 
-static int program_prepare(void *arg, struct errmsg *em)
+[[nodiscard]] static int program_prepare(void *arg, struct errmsg *em)
 {
     const struct program_options *o = arg;
     umask(0027);
@@ -173,7 +173,8 @@ static int program_kill_group(void *pid)
     return kill(-*(pid_t *)pid, SIGKILL);
 }
 
-static int program_start_processes(struct program *p, struct program_options o, struct errmsg *em)
+[[nodiscard]] static int program_start_processes(struct program *p, struct program_options o,
+                                                 struct errmsg *em)
 {
     if (p->log < 0 || fcntl(p->log, F_SETFL, O_APPEND)) {
         (void)err_errno(em, errno, "cannot create the log of %s", p->name);

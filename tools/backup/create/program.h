@@ -13,7 +13,7 @@
 
 /* Finds the first of `names`, which are separated by spaces, in PATH and then in the directories of
  * system programs. A name with a slash is a path. */
-bool program_find(const char *names, char path[PATH_MAX]);
+[[nodiscard]] bool program_find(const char *names, char path[PATH_MAX]);
 bool program_need(struct run *r, const char *names, char path[PATH_MAX]); /* or fails the run */
 
 /* Chooses the user whose programs read a backup: `user` unless that is NULL, else the owner of

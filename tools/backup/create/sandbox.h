@@ -32,6 +32,6 @@ bool sandbox_open(struct run *r, struct sandbox *s, const struct scratch *data,
                   const struct unpack_programs *programs);
 /* Returns the directory to its owner. Call it when the programs have ended; it may be repeated.
  * Sets errno on failure. */
-bool sandbox_close(struct sandbox *s);
+[[nodiscard]] bool sandbox_close(struct sandbox *s);
 
 #endif

@@ -38,8 +38,8 @@ uint64_t scratch_free_space(const char *path)
 /* A program of the borrower may still be running. So each step is relative to an open directory
  * and follows no link, and a directory is made inaccessible to the borrower before it is listed.
  * Returns 0 or an errno value. */
-static int reclaim_entry(int parent, const char *name, uid_t borrower, struct owner owner,
-                         unsigned depth)
+[[nodiscard]] static int reclaim_entry(int parent, const char *name, uid_t borrower,
+                                       struct owner owner, unsigned depth)
 {
     struct stat st;
     int fd = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
@@ -71,7 +71,7 @@ static int reclaim_entry(int parent, const char *name, uid_t borrower, struct ow
     return failure;
 }
 
-static int reclaim_tree(int dir, struct owner owner)
+[[nodiscard]] static int reclaim_tree(int dir, struct owner owner)
 {
     uid_t borrower = owner_of_sandbox().uid;
     return borrower == geteuid() ? 0 : reclaim_entry(dir, ".", borrower, owner, 0);
@@ -125,13 +125,13 @@ bool scratch_remove_tree(const char *path, struct owner owner)
     return !remove(path) || errno == ENOENT;
 }
 
-static int scratch_find_as(const char *path, struct owner user)
+[[nodiscard]] static int scratch_find_as(const char *path, struct owner user)
 {
     AS_OWNER(user);
     return open(path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-static int scratch_open_as(int found, struct owner user)
+[[nodiscard]] static int scratch_open_as(int found, struct owner user)
 {
     AS_OWNER(user);
     return openat(found, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -139,7 +139,7 @@ static int scratch_open_as(int found, struct owner user)
 
 /* `keeper` controls the parent directory, to which the owner may have no access. Returns -1 if the
  * directory is neither the owner's nor lent. */
-static int scratch_open(const char *path, struct owner owner, struct owner keeper)
+[[nodiscard]] static int scratch_open(const char *path, struct owner owner, struct owner keeper)
 {
     struct stat st;
     int found = scratch_find_as(path, owner), fd = -1;
@@ -154,7 +154,7 @@ static int scratch_open(const char *path, struct owner owner, struct owner keepe
     return fd;
 }
 
-static bool scratch_delete(const char *path, struct owner owner, struct owner keeper)
+[[nodiscard]] static bool scratch_delete(const char *path, struct owner owner, struct owner keeper)
 {
     if (scratch_remove_tree(path, owner)) {
         return true;
@@ -171,7 +171,7 @@ static bool scratch_delete(const char *path, struct owner owner, struct owner ke
 }
 
 /* Returns -1 if the directory is in use, has just been removed, or is another user's. */
-static int scratch_lock(const char *path, struct owner owner, struct owner keeper)
+[[nodiscard]] static int scratch_lock(const char *path, struct owner owner, struct owner keeper)
 {
     int fd = scratch_open(path, owner, keeper), again = -1;
     if (fd >= 0 &&
@@ -233,7 +233,8 @@ bool scratch_is_name(const char *name)
            !strncmp(name, SCRATCH_PREFIX, strlen(SCRATCH_PREFIX));
 }
 
-static bool scratch_create_as(struct scratch *s, const char *parent, struct owner creator)
+[[nodiscard]] static bool scratch_create_as(struct scratch *s, const char *parent,
+                                            struct owner creator)
 {
     AS_OWNER(creator);
     errno = ENAMETOOLONG;
@@ -247,7 +248,7 @@ static bool scratch_is_reachable(const struct scratch *s)
     return !access(s->path, X_OK);
 }
 
-static bool scratch_create(struct scratch *s, const char *parent, struct owner keeper)
+[[nodiscard]] static bool scratch_create(struct scratch *s, const char *parent, struct owner keeper)
 {
     /* Another run may sweep the directory away before it is locked. */
     for (int i = 0; i < TRIES; i++) {

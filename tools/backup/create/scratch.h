@@ -33,7 +33,7 @@ bool scratch_write(struct run *r, const struct scratch *s, const char *name,
 /* Gives the directory to the sandbox's user (owner_of_sandbox), and takes it back with all that
  * this user has put there. Removal works in either state. Both set errno on failure. */
 bool scratch_lend(const struct scratch *s);
-bool scratch_reclaim(const struct scratch *s);
+[[nodiscard]] bool scratch_reclaim(const struct scratch *s);
 void scratch_remove(struct scratch *s); /* may be called twice, or without scratch_make */
 #define LOCAL_SCRATCH(name) \
     __attribute__((cleanup(scratch_remove))) struct scratch name = {.remover = 0}
@@ -41,7 +41,7 @@ void scratch_remove(struct scratch *s); /* may be called twice, or without scrat
 /* The bytes available to an ordinary user in the file system of `path`; 0 if that is unknown. */
 uint64_t scratch_free_space(const char *path);
 /* Removes a file or a directory tree, with the owner's privileges. Is it gone? */
-bool scratch_remove_tree(const char *path, struct owner owner);
+[[nodiscard]] bool scratch_remove_tree(const char *path, struct owner owner);
 void scratch_empty_directory(const char *path, struct owner owner);
 
 #endif

@@ -183,8 +183,9 @@ static bool transfer_uses_downloader(const struct transfer_job *job)
 }
 
 /* Opens the archive, and drops the privileges. */
-static int transfer_open(const struct transfer_job *job, struct archive_access *access,
-                         struct archive **archive, struct errmsg *em)
+[[nodiscard]] static int transfer_open(const struct transfer_job *job,
+                                       struct archive_access *access, struct archive **archive,
+                                       struct errmsg *em)
 {
     struct owner writer;
     if (transfer_uses_downloader(job)) {

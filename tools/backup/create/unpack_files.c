@@ -92,8 +92,9 @@ void unpack_judge_failure(const struct run *r, struct unpacked *u, struct progra
 }
 
 /* The function of `visit` returns 0 to continue. Returns its last result, or -1. */
-static int unpack_walk(const char *dir, struct owner owner,
-                       int (*visit)(const char *, const struct stat *, int, struct FTW *))
+[[nodiscard]] static int unpack_walk(const char *dir, struct owner owner,
+                                     int (*visit)(const char *, const struct stat *, int,
+                                                  struct FTW *))
 {
     AS_OWNER(owner);
     return nftw(dir, visit, OPEN_FOLDERS, FTW_PHYS);
@@ -146,7 +147,8 @@ static bool unpack_extract(struct run *r, const struct unpack_options *o, struct
     return run_ok(r);
 }
 
-static int find_link(const char *path, const struct stat *st, int type, struct FTW *ftw)
+[[nodiscard]] static int find_link(const char *path, const struct stat *st, int type,
+                                   struct FTW *ftw)
 {
     return type == FTW_NS || type == FTW_DNR || !(S_ISREG(st->st_mode) || S_ISDIR(st->st_mode)) ||
            !fnmatch("*.isl", path + ftw->base, 0);
@@ -243,7 +245,8 @@ static bool matches_any(const char *const *patterns, const char *name)
     return *patterns;
 }
 
-static int remove_option_file(const char *path, const struct stat *, int type, struct FTW *ftw)
+[[nodiscard]] static int remove_option_file(const char *path, const struct stat *, int type,
+                                            struct FTW *ftw)
 {
     return type == FTW_F && matches_any(OPTION_FILES, path + ftw->base) ? unlink(path) : 0;
 }
@@ -322,7 +325,7 @@ bool unpack_files(struct run *r, const struct unpack_options *o, struct unpacked
     return unpack_prepare(r, o, u) && unpack_remove_all_but_data(r, dir, user, &u->manifest, true);
 }
 
-static int sync_entry(const char *path, const struct stat *, int, struct FTW *)
+[[nodiscard]] static int sync_entry(const char *path, const struct stat *, int, struct FTW *)
 {
     progress_show(0, 0, "writing the data to disk");
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);

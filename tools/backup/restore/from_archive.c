@@ -240,7 +240,7 @@ struct download {
     uint64_t done, size;
 };
 
-static int write_bytes(void *arg, struct span bytes, struct errmsg *em)
+[[nodiscard]] static int write_bytes(void *arg, struct span bytes, struct errmsg *em)
 {
     struct download *d = arg;
     d->done += bytes.len;
@@ -259,7 +259,7 @@ static FILE *create_binlog_file(const struct scratch *dir, const struct archive_
     return mkdir(binlog_dir, 0700) || mkdir(era_dir, 0700) ? nullptr : fopen(path, "wxe");
 }
 
-static int download_newest(struct from_archive *f, struct errmsg *em)
+[[nodiscard]] static int download_newest(struct from_archive *f, struct errmsg *em)
 {
     const struct archive_file *newest = f->files;
     struct download d = {.size = newest->size};
@@ -274,7 +274,8 @@ static int download_newest(struct from_archive *f, struct errmsg *em)
     return fclose(d.to) && !rv ? err_errno(em, errno, "cannot write in %s", f->node.dir.path) : rv;
 }
 
-static int list_files(const struct from_archive *f, struct filelist **out, struct errmsg *em)
+[[nodiscard]] static int list_files(const struct from_archive *f, struct filelist **out,
+                                    struct errmsg *em)
 {
     struct filelist *list = filelist_new();
     for (size_t i = f->n; i-- > 0;) {
@@ -290,7 +291,7 @@ static int list_files(const struct from_archive *f, struct filelist **out, struc
     return rv;
 }
 
-static int write_seed(const struct restore *x, struct errmsg *em)
+[[nodiscard]] static int write_seed(const struct restore *x, struct errmsg *em)
 {
     const struct from_archive *f = x->from;
     const struct archive_access *access = &x->options->from;

@@ -210,7 +210,7 @@ static void list_add(struct buf *list, struct table_name name, bool whole_databa
 }
 
 /* False: the list is too long for an account. */
-static bool list_replayed(struct related *t, const char *wanted, bool whole_databases)
+[[nodiscard]] static bool list_replayed(struct related *t, const char *wanted, bool whole_databases)
 {
     struct buf *list = &t->replayed;
     struct table_name a, b;

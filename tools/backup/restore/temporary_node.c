@@ -41,7 +41,7 @@ constexpr int CACHE_BYTES = 256 << 20;
 /* Binds a socket to a port that is free on all addresses of this machine. While that socket is
  * open, the kernel gives the port to no other connection. The node can still listen on it, because
  * both set SO_REUSEADDR and this socket never listens. */
-static bool reserve_port(int family, int *reservation, uint16_t *port)
+[[nodiscard]] static bool reserve_port(int family, int *reservation, uint16_t *port)
 {
     struct sockaddr_storage addr = {.ss_family = (sa_family_t)family};
     socklen_t size = sizeof addr;
@@ -55,7 +55,7 @@ static bool reserve_port(int family, int *reservation, uint16_t *port)
 
 /* Finds the address from which this machine reaches `host`, and reserves a port. Connecting a
  * datagram socket sends nothing. */
-static bool find_own_address(const char *host, struct env_addr *own, int *reservation)
+[[nodiscard]] static bool find_own_address(const char *host, struct env_addr *own, int *reservation)
 {
     struct addrinfo *found;
     struct sockaddr_storage addr;
@@ -118,7 +118,7 @@ static bool write_config(struct run *r, struct temporary_node *t, const struct s
 /* The node's user may be unable to reach the program, so the child gets it as this descriptor. */
 constexpr int PROGRAM_FD = 3;
 
-static int confine_node(void *, struct errmsg *em)
+[[nodiscard]] static int confine_node(void *, struct errmsg *em)
 {
     LOCAL_STR(path) = mem_printf("/proc/self/fd/%d", PROGRAM_FD);
     unsetenv("NOTIFY_SOCKET");

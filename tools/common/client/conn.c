@@ -76,7 +76,7 @@ bool conn_has_ended(const struct conn *c)
     return task_poll(c->fd, POLLIN, 0) > 0;
 }
 
-static int conn_wait(struct conn *c, int fd, short events, struct errmsg *em)
+[[nodiscard]] static int conn_wait(struct conn *c, int fd, short events, struct errmsg *em)
 {
     for (;;) {
         int64_t left = c->deadline - conn_clock_ms();
@@ -96,8 +96,8 @@ static int conn_wait(struct conn *c, int fd, short events, struct errmsg *em)
 /* ---- connect ---- */
 
 /* On success c->fd is a connected, non-blocking socket. */
-static int conn_connect_address(struct conn *c, const struct sockaddr *sa, socklen_t n,
-                                struct errmsg *em)
+[[nodiscard]] static int conn_connect_address(struct conn *c, const struct sockaddr *sa,
+                                              socklen_t n, struct errmsg *em)
 {
     int fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) {
@@ -125,7 +125,7 @@ static int conn_connect_address(struct conn *c, const struct sockaddr *sa, sockl
     return 0;
 }
 
-static int conn_connect_path(struct conn *c, const char *path, struct errmsg *em)
+[[nodiscard]] static int conn_connect_path(struct conn *c, const char *path, struct errmsg *em)
 {
     struct sockaddr_un sun = {.sun_family = AF_UNIX};
     size_t n = strlen(path);
@@ -157,7 +157,8 @@ static char *conn_known_host(const char *host)
               : mem_str(host);
 }
 
-static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct errmsg *em)
+[[nodiscard]] static int conn_connect_host(struct conn *c, const struct env_addr *addr,
+                                           struct errmsg *em)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
                              .ai_flags = AI_ADDRCONFIG | AI_NUMERICSERV};
@@ -203,7 +204,7 @@ static int conn_connect_host(struct conn *c, const struct env_addr *addr, struct
 
 /* ---- sending and receiving ---- */
 
-static int conn_flush(struct conn *c, struct errmsg *em)
+[[nodiscard]] static int conn_flush(struct conn *c, struct errmsg *em)
 {
     for (;;) {
         struct buf *out = wire_output(c->wire);
@@ -226,7 +227,7 @@ static int conn_flush(struct conn *c, struct errmsg *em)
 }
 
 /* Waits for the next packet. Before each wait it sends what the wire has to send. */
-static int conn_next_packet(struct conn *c, struct packet *p, struct errmsg *em)
+[[nodiscard]] static int conn_next_packet(struct conn *c, struct packet *p, struct errmsg *em)
 {
     for (;;) {
         int rv = wire_next(c->wire, p, em);
@@ -254,7 +255,8 @@ static int conn_next_packet(struct conn *c, struct packet *p, struct errmsg *em)
 
 /* ---- login ---- */
 
-static int conn_log_in(struct conn *c, struct client_auth *auth, bool *refused, struct errmsg *em)
+[[nodiscard]] static int conn_log_in(struct conn *c, struct client_auth *auth, bool *refused,
+                                     struct errmsg *em)
 {
     int rv = CLIENT_AUTH_MORE;
     while (rv == CLIENT_AUTH_MORE) {
@@ -286,8 +288,8 @@ static const char *conn_system_user(void)
     return name ? name : getenv("LOGNAME");
 }
 
-static int conn_open_session(struct conn *c, const struct conn_opts *opts, bool *refused,
-                             struct errmsg *em)
+[[nodiscard]] static int conn_open_session(struct conn *c, const struct conn_opts *opts,
+                                           bool *refused, struct errmsg *em)
 {
     struct tls_ctx *tls = nullptr;
     bool local = opts->addr.is_path;
@@ -344,8 +346,8 @@ static void conn_free(struct conn *c)
 }
 
 /* Free *conn with conn_free, also after a failure. */
-static int conn_connect(const struct env_addr *addr, unsigned ms, struct conn **conn,
-                        struct errmsg *em)
+[[nodiscard]] static int conn_connect(const struct env_addr *addr, unsigned ms, struct conn **conn,
+                                      struct errmsg *em)
 {
     struct conn *c = *conn = mem_new(sizeof *c);
     c->fd = -1;
@@ -416,8 +418,9 @@ bool conn_is_same_endpoint(const struct env_addr *a, const struct env_addr *b)
     return is_same;
 }
 
-static int conn_exchange_bytes(struct conn *c, struct tls *tls, const struct buf *question,
-                               struct buf *answer, struct errmsg *em)
+[[nodiscard]] static int conn_exchange_bytes(struct conn *c, struct tls *tls,
+                                             const struct buf *question, struct buf *answer,
+                                             struct errmsg *em)
 {
     struct buf *out = wire_output(c->wire);
     int rv = tls_feed(tls, nullptr, 0, answer, out, em);
@@ -441,7 +444,8 @@ static int conn_exchange_bytes(struct conn *c, struct tls *tls, const struct buf
     return rv;
 }
 
-static int conn_own_address(const struct conn *c, struct env_addr *own, struct errmsg *em)
+[[nodiscard]] static int conn_own_address(const struct conn *c, struct env_addr *own,
+                                          struct errmsg *em)
 {
     struct sockaddr_storage sa;
     socklen_t n = sizeof sa;
@@ -483,8 +487,8 @@ void conn_close(struct conn *c)
     conn_free(c);
 }
 
-static int conn_put_query(struct conn *c, const char *sql, size_t n, struct result *result,
-                          struct errmsg *em)
+[[nodiscard]] static int conn_put_query(struct conn *c, const char *sql, size_t n,
+                                        struct result *result, struct errmsg *em)
 {
     result_reset(result);
     int rv = command_put_query(c->wire, c->caps, sql, n);
@@ -492,7 +496,8 @@ static int conn_put_query(struct conn *c, const char *sql, size_t n, struct resu
 }
 
 /* Reads until `result` has this number of rows (1), or is complete (0). */
-static int conn_read_rows(struct conn *c, struct result *result, size_t nrows, struct errmsg *em)
+[[nodiscard]] static int conn_read_rows(struct conn *c, struct result *result, size_t nrows,
+                                        struct errmsg *em)
 {
     int rv;
     conn_begin_step(c, c->answer_ms);

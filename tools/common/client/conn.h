@@ -42,13 +42,14 @@ struct conn_opts {
 
 /* Connects and logs in. *refused: the server refused the account; its error is in `em`. After any
  * other failure *refused is false: for example, the server could not be reached. */
-int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, struct errmsg *em);
+[[nodiscard]] int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused,
+                            struct errmsg *em);
 
 /* Not MySQL's protocol: connects with TLS, sends `question`, and appends to `answer` whatever comes
  * until the peer closes the connection. `own`, unless NULL, gets our end's address. */
-int conn_exchange(const struct env_addr *addr, struct tls_ctx *tls, unsigned ms,
-                  const struct buf *question, struct buf *answer, struct env_addr *own,
-                  struct errmsg *em);
+[[nodiscard]] int conn_exchange(const struct env_addr *addr, struct tls_ctx *tls, unsigned ms,
+                                const struct buf *question, struct buf *answer,
+                                struct env_addr *own, struct errmsg *em);
 
 /* Does a program accept connections at this address? Nothing is sent. */
 bool conn_is_listening(const struct env_addr *addr);
@@ -61,26 +62,28 @@ void conn_close(struct conn *conn);
 
 /* Runs one statement and reads its answer. `result` must be initialized. E_PEER, E_DENIED: the
  * server answered with an error; the connection stays usable. */
-int conn_query(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
+[[nodiscard]] int conn_query(struct conn *conn, const char *sql, struct result *result,
+                             struct errmsg *em);
 
 /* Only sends the statement; conn_await reads the answer. */
-int conn_send(struct conn *conn, const char *sql, struct result *result, struct errmsg *em);
+[[nodiscard]] int conn_send(struct conn *conn, const char *sql, struct result *result,
+                            struct errmsg *em);
 
 /* After E_TIMEOUT of conn_query or of this function: waits for the same answer once more. */
-int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
+[[nodiscard]] int conn_await(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* Queues a statement without waiting for the answers to earlier ones. conn_await_queued sends them,
  * and reads one answer after the other. Queue only so many that their answers fit into the socket's
  * buffer. */
-int conn_queue(struct conn *conn, const char *sql, struct errmsg *em);
-int conn_await_queued(struct conn *conn, struct result *result, struct errmsg *em);
+[[nodiscard]] int conn_queue(struct conn *conn, const char *sql, struct errmsg *em);
+[[nodiscard]] int conn_await_queued(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* Queues a statement of n bytes. conn_await or conn_next_row sends it and reads the answer. */
-int conn_begin(struct conn *conn, const char *sql, size_t n, struct result *result,
-               struct errmsg *em);
+[[nodiscard]] int conn_begin(struct conn *conn, const char *sql, size_t n, struct result *result,
+                             struct errmsg *em);
 /* For an answer of any size. Returns 1, and `result` has only the next row; 0: the end. After
  * E_TIMEOUT it may be called again. */
-int conn_next_row(struct conn *conn, struct result *result, struct errmsg *em);
+[[nodiscard]] int conn_next_row(struct conn *conn, struct result *result, struct errmsg *em);
 
 /* changes the timeout for all later answers */
 void conn_set_timeout(struct conn *conn, unsigned answer_ms);
@@ -90,17 +93,20 @@ void conn_set_timeout(struct conn *conn, unsigned answer_ms);
  * Then conn_dump_next returns 1 and the next event, which is valid until the next call. 0: the end.
  * E_PEER: the server sent an error, which is in `em`. The connection cannot be used for anything
  * else afterwards. */
-int conn_dump(struct conn *conn, const char *file, uint32_t server_id, const void *gtids,
-              size_t ngtids, struct errmsg *em);
+[[nodiscard]] int conn_dump(struct conn *conn, const char *file, uint32_t server_id,
+                            const void *gtids, size_t ngtids, struct errmsg *em);
 /* Like conn_dump, for any request. */
-int conn_request_dump(struct conn *conn, const struct binlog_dump *dump, struct errmsg *em);
-int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n, struct errmsg *em);
+[[nodiscard]] int conn_request_dump(struct conn *conn, const struct binlog_dump *dump,
+                                    struct errmsg *em);
+[[nodiscard]] int conn_dump_next(struct conn *conn, const uint8_t **event, size_t *n,
+                                 struct errmsg *em);
 
 /* Turns the connection to a node into a feed (protocol/admin/feed.h). conn_feed_next returns
  * E_UNSUPPORTED if the node has refused that. */
-int conn_feed_begin(struct conn *conn, uint32_t server_id, struct errmsg *em);
-int conn_feed_next(struct conn *conn, struct feed_message *m, struct errmsg *em);
-int conn_feed_send(struct conn *conn, const struct feed_message *m, struct errmsg *em);
+[[nodiscard]] int conn_feed_begin(struct conn *conn, uint32_t server_id, struct errmsg *em);
+[[nodiscard]] int conn_feed_next(struct conn *conn, struct feed_message *m, struct errmsg *em);
+[[nodiscard]] int conn_feed_send(struct conn *conn, const struct feed_message *m,
+                                 struct errmsg *em);
 
 /* Between two statements: has the server closed the connection? */
 bool conn_has_ended(const struct conn *conn);

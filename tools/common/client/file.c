@@ -20,7 +20,7 @@ static char *file_directory_of(const char *path)
     return mem_str(dirname(copy));
 }
 
-static bool file_find_user(const char *path, struct owner *user)
+[[nodiscard]] static bool file_find_user(const char *path, struct owner *user)
 {
     LOCAL_STR(dir) = file_directory_of(path);
     return !owner_find(dir, user, nullptr);
@@ -34,7 +34,8 @@ bool file_sync_directory_of(const char *path)
     return fd >= 0 && !close(fd) && synced;
 }
 
-static bool file_write(const char *path, struct buf *content, uid_t uid, gid_t gid, mode_t mode)
+[[nodiscard]] static bool file_write(const char *path, struct buf *content, uid_t uid, gid_t gid,
+                                     mode_t mode)
 {
     LOCAL_STR(temporary) = mem_printf("%s.new", path);
     (void)unlink(temporary); /* from a run that was interrupted */

@@ -13,18 +13,20 @@
 
 /* A crash leaves either the old or the new content. Empties `content`. The owner is set only if
  * root writes in a directory of its own. */
-bool file_replace(const char *path, struct buf *content, uid_t uid, gid_t gid, mode_t mode);
+[[nodiscard]] bool file_replace(const char *path, struct buf *content, uid_t uid, gid_t gid,
+                                mode_t mode);
 /* The same as the present user, for a caller that has chosen that user already. */
-bool file_replace_as_is(const char *path, struct buf *content, mode_t mode);
-int file_create(const char *path, mode_t mode); /* opens it for writing; it may exist */
+[[nodiscard]] bool file_replace_as_is(const char *path, struct buf *content, mode_t mode);
+/* opens it for writing; it may exist */
+[[nodiscard]] int file_create(const char *path, mode_t mode);
 /* Does nothing if the directory exists. The umask does not apply. `owner` NULL: whoever makes it.
  */
-bool file_make_directory(const char *path, mode_t mode, const struct owner *owner);
-bool file_remove(const char *path);
-bool file_sync_directory_of(const char *path);
+[[nodiscard]] bool file_make_directory(const char *path, mode_t mode, const struct owner *owner);
+[[nodiscard]] bool file_remove(const char *path);
+[[nodiscard]] bool file_sync_directory_of(const char *path);
 /* realpath(3), unless a link leads out of what the path's owner controls. */
-bool file_resolve(const char *path, char resolved[PATH_MAX]);
+[[nodiscard]] bool file_resolve(const char *path, char resolved[PATH_MAX]);
 /* Reads a file with owner_open. */
-bool file_read_config(const char *path, struct buf *text, struct owner *owner);
+[[nodiscard]] bool file_read_config(const char *path, struct buf *text, struct owner *owner);
 
 #endif

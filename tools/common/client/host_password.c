@@ -69,8 +69,8 @@ int host_password_log_in(const struct host_passwords *stored, struct conn_opts *
                                                                : conn_open(opts, conn, refused, em);
 }
 
-static int host_password_store(const struct node *node, const struct host_passwords *stored,
-                               struct errmsg *em)
+[[nodiscard]] static int host_password_store(const struct node *node,
+                                             const struct host_passwords *stored, struct errmsg *em)
 {
     LOCAL_STR(path) = host_password_path(node);
     LOCAL_SECRET(text, FILE_MAX);
@@ -92,8 +92,8 @@ static bool host_password_is_old(struct node *node)
     return false;
 }
 
-static int host_password_begin(const struct node *node, struct host_passwords *stored,
-                               struct errmsg *em)
+[[nodiscard]] static int host_password_begin(const struct node *node, struct host_passwords *stored,
+                                             struct errmsg *em)
 {
     uint8_t random[TOKEN_CLAIM_BYTES];
     if (getrandom(random, sizeof random, 0) != sizeof random) {
@@ -106,7 +106,8 @@ static int host_password_begin(const struct node *node, struct host_passwords *s
 
 /* The node may end this session for its old password before it has answered. The next login then
  * shows the result. */
-static int host_password_send(struct node *node, const char *password, struct errmsg *em)
+[[nodiscard]] static int host_password_send(struct node *node, const char *password,
+                                            struct errmsg *em)
 {
     LOCAL_RESULT(answer);
     LOCAL_SECRET(sql, FILE_MAX);

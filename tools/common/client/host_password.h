@@ -19,10 +19,10 @@ struct host_passwords {
 struct host_passwords host_password_read(const struct node *node);
 /* Like conn_open, but tries the stored passwords before opts->password, which it then points to the
  * one that has worked. */
-int host_password_log_in(const struct host_passwords *stored, struct conn_opts *opts,
-                         struct conn **conn, bool *refused, struct errmsg *em);
+[[nodiscard]] int host_password_log_in(const struct host_passwords *stored, struct conn_opts *opts,
+                                       struct conn **conn, bool *refused, struct errmsg *em);
 /* Replaces the password if the cluster asks for that, or finishes an interrupted attempt. Returns 1
  * if it has, 0 if there is nothing to do, and an error code otherwise. */
-int host_password_renew(struct node *node, struct errmsg *em);
+[[nodiscard]] int host_password_renew(struct node *node, struct errmsg *em);
 
 #endif

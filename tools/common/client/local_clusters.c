@@ -93,7 +93,8 @@ static int take_config_key(void *arg, const char *section, const char *key, cons
 }
 
 /* False: the file is not a node's configuration, or is the package's template. */
-static bool read_config_file(struct local_cluster *c, const char *dir, const char *file)
+[[nodiscard]] static bool read_config_file(struct local_cluster *c, const char *dir,
+                                           const char *file)
 {
     size_t n = strlen(file), name_length = n - strlen(SUFFIX);
     if (n <= strlen(SUFFIX) || file[0] == '.' || strcmp(file + name_length, SUFFIX) != 0) {

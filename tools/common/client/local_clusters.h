@@ -39,21 +39,24 @@ const char *local_clusters_own_dir(const char *option);
 const char *local_clusters_dir(const char *option);
 
 /* If there is an own directory, root becomes its owner, whose files say what is run there. */
-int local_clusters_become_owner(const char *option, struct errmsg *em);
+[[nodiscard]] int local_clusters_become_owner(const char *option, struct errmsg *em);
 /* Locks `dir` against other commands that change the machine. Returns a descriptor, or -1 with
  * errno. */
-int local_clusters_lock(const char *dir, bool wait);
+[[nodiscard]] int local_clusters_lock(const char *dir, bool wait);
 
 /* Replaces the list. A directory that does not exist has no clusters. */
-int local_clusters_read(struct local_clusters *list, const char *dir, struct errmsg *em);
+[[nodiscard]] int local_clusters_read(struct local_clusters *list, const char *dir,
+                                      struct errmsg *em);
 const struct local_cluster *local_clusters_find(const struct local_clusters *list,
                                                 const char *name); /* NULL: unknown */
 /* The cluster `name`, or with NULL the only one. On failure returns NULL, and `em` says which
  * clusters there are in `dir`. */
-const struct local_cluster *local_clusters_pick(const struct local_clusters *list, const char *dir,
-                                                const char *name, struct errmsg *em);
+[[nodiscard]] const struct local_cluster *local_clusters_pick(const struct local_clusters *list,
+                                                              const char *dir, const char *name,
+                                                              struct errmsg *em);
 void local_clusters_free(struct local_clusters *list);
-int local_cluster_check(const struct local_cluster *c, struct errmsg *em); /* explains c->error */
+/* explains c->error */
+[[nodiscard]] int local_cluster_check(const struct local_cluster *c, struct errmsg *em);
 
 /* Letters, digits, - and _, beginning with a letter or a digit. Such a name needs no quoting in a
  * path, a URL, a unit's name or a label. */

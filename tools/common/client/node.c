@@ -35,7 +35,7 @@ static unsigned node_limit_ms(const struct node *node, unsigned ms)
 }
 
 /* Tries one address after the other. */
-static int node_connect_first(struct node *node, const char *ca)
+[[nodiscard]] static int node_connect_first(struct node *node, const char *ca)
 {
     struct host_passwords stored = host_password_read(node);
     unsigned ms_each = node->timeout * 1000 / (unsigned)node->naddrs;
@@ -114,7 +114,8 @@ bool node_is_stopped(const struct node *node)
     return node->connect_error == E_NOTFOUND || node->connect_error == E_REFUSED;
 }
 
-static int node_check_answer(struct node *node, const char *sql, struct result *result)
+[[nodiscard]] static int node_check_answer(struct node *node, const char *sql,
+                                           struct result *result)
 {
     const char *missing = node->takes_any_answer ? nullptr : rows_missing_column(result, sql);
     if (!missing) {

@@ -58,17 +58,17 @@ struct node {
  * - OUTCOME_FAILED: the node has refused the statement (error_number is set) or the login, or
  *   a column is missing from its answer.
  * - OUTCOME_UNREACHABLE: there is no connection, or it was lost (`unanswered` is set). */
-int node_try(struct node *node, const char *sql, struct result *result);
+[[nodiscard]] int node_try(struct node *node, const char *sql, struct result *result);
 /* Returns the name of the failure of the last call, which has returned `outcome`. */
 enum error_name node_error_name(const struct node *node, int outcome);
 /* Reports the failure of the last call, unless `outcome` is OUTCOME_OK. Returns `outcome`. */
 int node_report(const struct node *node, int outcome);
 /* node_try and node_report in one */
-int node_query(struct node *node, const char *sql, struct result *result);
+[[nodiscard]] int node_query(struct node *node, const char *sql, struct result *result);
 
 /* Both connect now, unless there is a connection. Only node_connect reports a failure. */
-int node_open(struct node *node);
-int node_connect(struct node *node);
+[[nodiscard]] int node_open(struct node *node);
+[[nodiscard]] int node_connect(struct node *node);
 void node_close(struct node *node);
 /* After a failure: has nobody listened at the node's socket? A node that hangs still listens. */
 bool node_is_stopped(const struct node *node);

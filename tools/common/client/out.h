@@ -66,10 +66,10 @@ void out_json_rows(struct buf *b, const struct result *r);
 
 /* Writes everything to `fd`. It is not an error if the reader has closed the pipe; then `b` is not
  * empty afterwards. */
-int out_write(int fd, struct buf *b, struct errmsg *em);
+[[nodiscard]] int out_write(int fd, struct buf *b, struct errmsg *em);
 /* Like out_write, for all output that may reach a terminal. Apart from newlines and tabs, it
  * escapes what out_plain does, so a name that was appended without escaping cannot control the
  * terminal. */
-int out_print(int fd, struct buf *b, struct errmsg *em);
+[[nodiscard]] int out_print(int fd, struct buf *b, struct errmsg *em);
 
 #endif

@@ -41,8 +41,8 @@ static bool password_wait(int fd, const sigset_t *wait_mask)
 
 /* Reads one line. `wait_mask`: the caller has blocked the signals, and this signal mask applies
  * while the function waits for input. NULL: the signals are not blocked. */
-static int password_read_line(int fd, const sigset_t *wait_mask, char out[PASSWORD_SIZE],
-                              struct errmsg *em)
+[[nodiscard]] static int password_read_line(int fd, const sigset_t *wait_mask,
+                                            char out[PASSWORD_SIZE], struct errmsg *em)
 {
     size_t n = 0;
     for (;;) {
@@ -76,8 +76,8 @@ static int password_read_line(int fd, const sigset_t *wait_mask, char out[PASSWO
     }
 }
 
-static int password_ask_terminal(int fd, const char *prompt, char out[PASSWORD_SIZE],
-                                 struct errmsg *em)
+[[nodiscard]] static int password_ask_terminal(int fd, const char *prompt, char out[PASSWORD_SIZE],
+                                               struct errmsg *em)
 {
     struct sigaction old[NSIGNALS], act = {.sa_handler = password_catch_signal};
     struct termios shown, hidden;

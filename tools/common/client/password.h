@@ -10,13 +10,13 @@ constexpr int PASSWORD_SIZE = 1024; /* bytes, with the NUL */
  * input. Otherwise it reads the next line of standard input, unless the command needs that for
  * other data. Errors: E_INVALID (no line,
  * too long, contains a NUL), E_CANCELED (interrupted), E_IO. */
-int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
+[[nodiscard]] int password_ask(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 
 /* Asks for a new password, which must not be empty. On a terminal it has to be typed twice. */
-int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
+[[nodiscard]] int password_ask_new(const char *prompt, char out[PASSWORD_SIZE], struct errmsg *em);
 
 /* Makes a password that passes the password policies of MySQL and MariaDB, fits into CHANGE MASTER,
  * and needs no escaping. E_IO: no random numbers are available. */
-int password_make(char password[64]);
+[[nodiscard]] int password_make(char password[64]);
 
 #endif

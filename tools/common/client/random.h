@@ -10,7 +10,7 @@
 constexpr int RANDOM_BYTES_MAX = 32;
 
 /* Writes n random bytes as hexadecimal digits, and a NUL. Returns an enum outcome. */
-static inline int random_hex(char *text, size_t n)
+[[nodiscard]] static inline int random_hex(char *text, size_t n)
 {
     uint8_t bytes[RANDOM_BYTES_MAX];
     if (n > sizeof bytes || getrandom(bytes, n, 0) != (ssize_t)n) {

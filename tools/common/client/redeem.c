@@ -19,7 +19,7 @@
 /* A new token may take this many seconds to reach a follower. */
 constexpr int UNKNOWN_S = 1;
 
-static int token_find_member(struct node *node, struct new_token *made)
+[[nodiscard]] static int token_find_member(struct node *node, struct new_token *made)
 {
     LOCAL_RESULT(r);
     int rv = node_try(node, "SHOW CLUSTER MEMBERS", &r);
@@ -83,9 +83,10 @@ int token_read(const char *word, struct token *token)
 }
 
 /* Returns 0 if there is an answer. */
-static int token_exchange(const struct env_addr *member, const struct token *token,
-                          const struct token_request *request, unsigned seconds,
-                          struct token_answer *answer, struct env_addr *own, struct errmsg *em)
+[[nodiscard]] static int token_exchange(const struct env_addr *member, const struct token *token,
+                                        const struct token_request *request, unsigned seconds,
+                                        struct token_answer *answer, struct env_addr *own,
+                                        struct errmsg *em)
 {
     LOCAL_SECRET(question, TOKEN_MESSAGE_MAX);
     LOCAL_SECRET(received, 4 * TOKEN_MESSAGE_MAX);

@@ -12,25 +12,26 @@ struct new_token {
 };
 
 /* Makes a token, and stores its key in the cluster. */
-int token_create(struct node *node, enum token_kind kind, unsigned long uses, unsigned long seconds,
-                 struct new_token *made);
+[[nodiscard]] int token_create(struct node *node, enum token_kind kind, unsigned long uses,
+                               unsigned long seconds, struct new_token *made);
 
 /* After a failure, node->error says why. */
-int token_try_create(struct node *node, enum token_kind kind, unsigned long uses,
-                     unsigned long seconds, struct new_token *made);
+[[nodiscard]] int token_try_create(struct node *node, enum token_kind kind, unsigned long uses,
+                                   unsigned long seconds, struct new_token *made);
 
 /* Reads a token from the command line; NULL or "-": from the terminal or standard input. */
-int token_read(const char *word, struct token *token);
+[[nodiscard]] int token_read(const char *word, struct token *token);
 
 /* Sends the request to the members' port of a node. While the cluster has no leader, or the
  * connection breaks, it repeats the request for `seconds`. OUTCOME_OK: the request was accepted.
  * `own`, unless NULL, gets this machine's address on the way to the member. */
-int token_redeem(const struct env_addr *member, const struct token *token,
-                 const struct token_request *request, unsigned seconds, struct token_answer *answer,
-                 struct env_addr *own);
-int token_try_redeem(const struct env_addr *member, const struct token *token,
-                     const struct token_request *request, unsigned seconds,
-                     struct token_answer *answer, struct env_addr *own, struct errmsg *why);
+[[nodiscard]] int token_redeem(const struct env_addr *member, const struct token *token,
+                               const struct token_request *request, unsigned seconds,
+                               struct token_answer *answer, struct env_addr *own);
+[[nodiscard]] int token_try_redeem(const struct env_addr *member, const struct token *token,
+                                   const struct token_request *request, unsigned seconds,
+                                   struct token_answer *answer, struct env_addr *own,
+                                   struct errmsg *why);
 
 /* Returns the name of a failure of token_try_redeem, which has returned `outcome`. */
 static inline enum error_name token_error_name(int outcome)

@@ -216,14 +216,14 @@ static enum status_check status_print_check(struct buf *out, const struct report
 
 /* ---- the command ---- */
 
-static int status_read_part(struct node *node, const char *sql, struct part *part)
+[[nodiscard]] static int status_read_part(struct node *node, const char *sql, struct part *part)
 {
     int rv = node_try(node, sql, &part->rows);
     (void)err_set(&part->em, E_PEER, "%s", node->error);
     return node->error_number ? OUTCOME_OK : node_report(node, rv);
 }
 
-static int status_read(struct node *node, enum status_form form, struct report *r)
+[[nodiscard]] static int status_read(struct node *node, enum status_form form, struct report *r)
 {
     int rv = node_query(node, "SHOW STATUS LIKE 'Holdfast_%'", &r->own);
     if (rv) {

@@ -13,8 +13,8 @@ enum status_check { CHECK_IS_OK, CHECK_IS_WARNING, CHECK_IS_CRITICAL, CHECK_IS_U
 
 /* Asks the node, and appends the status to `out`. Returns an enum outcome; for STATUS_AS_CHECK, an
  * enum status_check. *is_protected gets the verdict; the pointer may be NULL. */
-int status_show_verdict(struct node *node, enum status_form form, struct buf *out,
-                        bool *is_protected);
+[[nodiscard]] int status_show_verdict(struct node *node, enum status_form form, struct buf *out,
+                                      bool *is_protected);
 #define status_show(node, form, out) status_show_verdict(node, form, out, nullptr)
 
 /* Judges the leader's status and the answer to SHOW PROBLEMS (NULL: there was none). */

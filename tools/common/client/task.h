@@ -11,7 +11,7 @@
 struct task;
 
 /* The work begins when the caller next waits. NULL: the system has no thread left. */
-struct task *task_start(void (*work)(void *arg), void *arg);
+[[nodiscard]] struct task *task_start(void (*work)(void *arg), void *arg);
 bool task_has_ended(const struct task *task);
 /* Ends the task's present wait, and all later ones, as if their time were over. */
 void task_cancel(struct task *task);
@@ -20,7 +20,7 @@ void task_join(struct task *task); /* waits for its end, and frees it */
 
 /* Waits up to `ms` for the events of poll(2) on a descriptor, or only for the time if that is -1.
  * Returns 1 if there is an event, 0 if there is none, and -1 with errno after an error. */
-int task_poll(int fd, short events, int ms);
+[[nodiscard]] int task_poll(int fd, short events, int ms);
 /* Other tasks run between these two calls. They surround any other call that may block. */
 void task_step_aside(void);
 void task_resume(void);

@@ -33,7 +33,7 @@ struct topology {
 };
 
 /* Replaces the topology. Returns an enum outcome, and has reported a failure; then it is empty. */
-int topology_read(struct node *node, struct topology *t);
+[[nodiscard]] int topology_read(struct node *node, struct topology *t);
 void topology_free(struct topology *t);
 #define LOCAL_TOPOLOGY(name) __attribute__((cleanup(topology_free))) struct topology name = {.n = 0}
 

@@ -22,7 +22,7 @@ bool account_hosts_add(struct run *r, struct buf *hosts, const char *host)
                           ACCOUNT_HOSTS_SIZE - 1);
 }
 
-static bool host_resolve(const char *name, char ip[ACCOUNT_HOST_SIZE])
+[[nodiscard]] static bool host_resolve(const char *name, char ip[ACCOUNT_HOST_SIZE])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = nullptr;
     bool is_known = !getaddrinfo(name, nullptr, &hints, &found) &&

@@ -58,7 +58,7 @@ static bool own_is_done(const struct reading *g)
     return g->enough || gtid_set_subset(g->wanted, g->seen);
 }
 
-static int own_check_time(struct reading *g, struct errmsg *em)
+[[nodiscard]] static int own_check_time(struct reading *g, struct errmsg *em)
 {
     if (!run_check_interrupt(g->r)) {
         return err_set(em, E_IO, "%s", g->r->failure.text);
@@ -74,7 +74,8 @@ static int own_check_time(struct reading *g, struct errmsg *em)
     return 0;
 }
 
-static int own_take_event(struct reading *g, const uint8_t *event, size_t n, struct errmsg *em)
+[[nodiscard]] static int own_take_event(struct reading *g, const uint8_t *event, size_t n,
+                                        struct errmsg *em)
 {
     struct event_header h;
     struct event_rotate rotate;
@@ -106,7 +107,8 @@ static int own_take_event(struct reading *g, const uint8_t *event, size_t n, str
 }
 
 /* `file` "": MySQL finds the files by itself. */
-static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, struct errmsg *em)
+[[nodiscard]] static int own_ask_dump(struct reading *g, struct conn *conn, const char *file,
+                                      struct errmsg *em)
 {
     LOCAL_RESULT(answer);
     LOCAL_BUF(encoded, SET_MAX);
@@ -132,7 +134,7 @@ static int own_ask_dump(struct reading *g, struct conn *conn, const char *file, 
 
 /* Reads one file; with "", up to the end of the next file with a wanted transaction. A connection
  * that has asked for a dump is of no use afterwards, so this is a second one. */
-static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
+[[nodiscard]] static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
 {
     LOCAL_SERVER(second);
     const uint8_t *event;
@@ -162,7 +164,7 @@ static int own_read_dump(struct reading *g, const char *file, struct errmsg *em)
     return rv;
 }
 
-static int own_read_dumps(struct reading *g, struct errmsg *em)
+[[nodiscard]] static int own_read_dumps(struct reading *g, struct errmsg *em)
 {
     int rv;
     do {
@@ -174,7 +176,8 @@ static int own_read_dumps(struct reading *g, struct errmsg *em)
 /* ---- MariaDB: which files ---- */
 
 /* Like server_ask, but its failure is not that of the run. */
-static int own_ask(struct reading *g, const char *sql, struct result *answer, struct errmsg *em)
+[[nodiscard]] static int own_ask(struct reading *g, const char *sql, struct result *answer,
+                                 struct errmsg *em)
 {
     int rv = own_check_time(g, em);
     struct attempt attempt = run_attempt(g->r);
@@ -192,8 +195,8 @@ static int own_ask(struct reading *g, const char *sql, struct result *answer, st
 }
 
 /* Sets `before` to the wanted transactions that came before a file. */
-static int own_read_head(struct reading *g, const char *file, struct gtid_set *before,
-                         struct errmsg *em)
+[[nodiscard]] static int own_read_head(struct reading *g, const char *file, struct gtid_set *before,
+                                       struct errmsg *em)
 {
     LOCAL_RESULT(events);
     LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -212,7 +215,7 @@ static int own_read_head(struct reading *g, const char *file, struct gtid_set *b
     return rv ? rv : err_set(em, E_MALFORMED, "%s has no GTID list", file);
 }
 
-static int own_read_files(struct reading *g, struct errmsg *em)
+[[nodiscard]] static int own_read_files(struct reading *g, struct errmsg *em)
 {
     LOCAL_RESULT(files);
     LOCAL_GTIDS(left) = gtid_set_copy(g->wanted); /* those in the files up to `first` */

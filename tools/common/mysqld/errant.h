@@ -16,8 +16,9 @@ enum errant_kind {
  * gives up after 10 s, or after --wait. Needs server_look and r->held. Those in `accepted` (may be
  * NULL) were judged earlier, and are not read again. `why` (may be NULL) gets the reason for any
  * answer but ERRANT_HARMLESS. Does not fail the run, unless the run is interrupted. */
-enum errant_kind errant_classify(struct run *r, struct server *s, const struct gtid_set *own,
-                                 const struct gtid_set *accepted, struct errmsg *why);
+[[nodiscard]] enum errant_kind errant_classify(struct run *r, struct server *s,
+                                               const struct gtid_set *own,
+                                               const struct gtid_set *accepted, struct errmsg *why);
 
 /* Commits an empty transaction for each GTID on a MySQL source, over a connection of its own. Then
  * they are not errant any more. Does nothing on MariaDB, whose replicas need no such GTIDs. */
@@ -52,8 +53,8 @@ constexpr int ERRANT_GLANCE_S = 10;
 
 /* Calls `visit` for the events of the transactions that are in `own` and not in `known`, in their
  * order. An error means that some of them could not be read. */
-int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
-                const struct gtid_set *known, unsigned seconds, own_visit *visit, void *arg,
-                struct errmsg *em);
+[[nodiscard]] int errant_read(struct run *r, struct server *s, const struct gtid_set *own,
+                              const struct gtid_set *known, unsigned seconds, own_visit *visit,
+                              void *arg, struct errmsg *em);
 
 #endif

@@ -32,7 +32,7 @@ struct changes {
 };
 
 /* Fills in the list from c->rows. E_UNSUPPORTED: a column is missing, or a name is unknown. */
-int changes_parse(struct changes *c, struct errmsg *em);
+[[nodiscard]] int changes_parse(struct changes *c, struct errmsg *em);
 void changes_free(struct changes *c);
 
 /* All three return NULL if there is no such change. */

@@ -121,7 +121,7 @@ struct run {
 void run_begin(struct run *r, struct node *node, const struct run_options *options);
 /* Reports the failure, or appends the JSON document to `out` if one is wanted. Frees everything but
  * r->summary. Returns an enum outcome. */
-int run_end(struct run *r, struct buf *out);
+[[nodiscard]] int run_end(struct run *r, struct buf *out);
 
 static inline const char *run_db_user(const struct run *r)
 {
@@ -227,7 +227,7 @@ bool run_connect(struct run *r);
 /* Runs a statement, and sends it again while there is no leader. The answer is in r->rows. */
 bool run_sql(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);
 /* Sends a statement once. Its failure is not that of the run: r->node has the error. */
-bool run_try(struct run *r, const char *sql);
+[[nodiscard]] bool run_try(struct run *r, const char *sql);
 /* Prints a statement that changes something, and does run_sql unless this is a dry run. `shown` is
  * the statement without its secret. */
 bool run_change(struct run *r, const char *fmt, ...) PRINTF_LIKE(2);

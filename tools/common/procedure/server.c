@@ -291,8 +291,8 @@ bool server_convert_sql(struct run *r, struct server *s, const char *sql, const 
 
 /* ---- what the server is ---- */
 
-static int server_read_gtids(const struct server *s, const char *text, struct gtid_set **set,
-                             struct errmsg *em)
+[[nodiscard]] static int server_read_gtids(const struct server *s, const char *text,
+                                           struct gtid_set **set, struct errmsg *em)
 {
     gtid_set_free(*set);
     *set = gtid_set_new(s->dialect.flavour);

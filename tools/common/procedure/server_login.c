@@ -120,7 +120,8 @@ static void login_confirm_unverified(struct run *r, const char *name)
     }
 }
 
-static int login_ask_password(struct run *r, struct server_list named, struct errmsg *em)
+[[nodiscard]] static int login_ask_password(struct run *r, struct server_list named,
+                                            struct errmsg *em)
 {
     LOCAL_BUF(prompt, RUN_TEXT_MAX);
     struct errmsg why;
@@ -136,7 +137,8 @@ static int login_ask_password(struct run *r, struct server_list named, struct er
 }
 
 /* The password is in the first line of a file, in the environment, or it is asked for. */
-static int login_find_password(struct run *r, struct server_list named, struct errmsg *em)
+[[nodiscard]] static int login_find_password(struct run *r, struct server_list named,
+                                             struct errmsg *em)
 {
     const char *given = getenv("HOLDFAST_DB_PASSWORD"), *file = r->options.password_file;
     LOCAL_SECRET(text, PASSWORD_FILE_MAX + READ_AT_ONCE);

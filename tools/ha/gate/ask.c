@@ -95,7 +95,7 @@ static bool ask_failed(struct asker *a, bool denied, const char *error)
     return false;
 }
 
-static bool ask_send(struct asker *a, const char *sql, struct result *answer)
+[[nodiscard]] static bool ask_send(struct asker *a, const char *sql, struct result *answer)
 {
     struct node *node = a->r->node;
     if (!a->n) {

@@ -56,18 +56,18 @@ struct asker ask_begin_for(struct run *r, const struct local_server *s); /* need
 void ask_end(struct asker *a); /* also closes the connection */
 
 /* Sends "ALTER SERVER n " and the given words. */
-bool ask_alter(struct asker *a, const char *fmt, ...) PRINTF_LIKE(2);
+[[nodiscard]] bool ask_alter(struct asker *a, const char *fmt, ...) PRINTF_LIKE(2);
 /* True: a majority has answered. */
-bool ask_state(struct asker *a, struct standing *state);
+[[nodiscard]] bool ask_state(struct asker *a, struct standing *state);
 /* ask_state with each node, until one answers. */
-bool ask_state_of_any(struct asker *a, struct standing *state);
+[[nodiscard]] bool ask_state_of_any(struct asker *a, struct standing *state);
 /* Sends ALTER SERVER with the verb STARTS or STARTED. */
-bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
-                    struct start_news news);
+[[nodiscard]] bool ask_tell_start(struct asker *a, const char *verb, const struct local_server *s,
+                                  struct start_news news);
 /* `note`: why the gate cannot take the next step, or "". Nothing is sent if `known`, which may be
  * NULL, has both values already. */
-bool ask_tell_durability(struct asker *a, const struct standing *known, enum sync_state state,
-                         const char *note);
+[[nodiscard]] bool ask_tell_durability(struct asker *a, const struct standing *known,
+                                       enum sync_state state, const char *note);
 /* Tells the nodes that an operator is overriding this server's gate, so that they do not fail over
  * automatically. Without a majority, each node that answers stores that for the next leader. */
 void ask_report_override(struct asker *a, bool has_majority);

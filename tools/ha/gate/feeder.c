@@ -101,8 +101,8 @@ static bool feeder_take_order(struct feeder *f, const struct feed_order *order)
     return order->verb == ORDER_DISARM_OR_KILL && barrier_read(f->page).held_ms >= KILL_MS;
 }
 
-static int feeder_take_message(struct feeder *f, struct conn *conn, const struct feed_message *m,
-                               struct errmsg *em)
+[[nodiscard]] static int feeder_take_message(struct feeder *f, struct conn *conn,
+                                             const struct feed_message *m, struct errmsg *em)
 {
     pthread_mutex_lock(&f->lock);
     bool must_kill = f->page && m->kind == FEED_ORDER && feeder_take_order(f, &m->order);
@@ -128,8 +128,8 @@ static int feeder_take_message(struct feeder *f, struct conn *conn, const struct
 
 /* ---- the thread of one node ---- */
 
-static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refused,
-                          struct errmsg *em)
+[[nodiscard]] static int feeder_connect(struct feed_thread *t, struct conn **conn, bool *refused,
+                                        struct errmsg *em)
 {
     struct feeder *f = t->feeder;
     pthread_mutex_lock(&f->lock);

@@ -22,7 +22,7 @@ struct page;
 #define LOCAL_PAGE(name) __attribute__((cleanup(barrier_detach))) struct page *name
 
 /* NULL: that process has no barrier. This must run as the server's user, or as root. */
-struct page *barrier_attach(pid_t server);
+[[nodiscard]] struct page *barrier_attach(pid_t server);
 void barrier_detach(struct page **page);
 
 struct guard_report barrier_read(const struct page *page); /* `page` may be NULL */

@@ -30,7 +30,7 @@ struct window {
 };
 
 /* Returns n bytes of the file, or NULL if it does not have them yet. */
-static const uint8_t *window_get(struct window *w, uint64_t offset, size_t n)
+[[nodiscard]] static const uint8_t *window_get(struct window *w, uint64_t offset, size_t n)
 {
     if (offset < w->offset || offset + n > w->offset + w->n) {
         size_t wanted = n > BLOCK_SIZE ? n : BLOCK_SIZE;
@@ -42,13 +42,14 @@ static const uint8_t *window_get(struct window *w, uint64_t offset, size_t n)
     return offset + n <= w->offset + w->n ? w->bytes + (offset - w->offset) : nullptr;
 }
 
-static bool window_header(struct window *w, uint64_t offset, struct event_header *h)
+[[nodiscard]] static bool window_header(struct window *w, uint64_t offset, struct event_header *h)
 {
     const uint8_t *bytes = window_get(w, offset, EVENT_HEADER_SIZE);
     return bytes && !event_peek(bytes, EVENT_HEADER_SIZE, h, nullptr);
 }
 
-static bool writes_read_format(struct window *w, struct binlog_cursor *at, struct event_format *f)
+[[nodiscard]] static bool writes_read_format(struct window *w, struct binlog_cursor *at,
+                                             struct event_format *f)
 {
     struct event_header h;
     const uint8_t *bytes = window_get(w, 0, EVENT_MAGIC_SIZE);

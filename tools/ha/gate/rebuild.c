@@ -179,7 +179,7 @@ bool rebuild_is_requested(const struct local_server *s)
     return !access(path, F_OK);
 }
 
-static int rebuild_take_request(const struct local_server *s)
+[[nodiscard]] static int rebuild_take_request(const struct local_server *s)
 {
     LOCAL_STR(request) = server_config_path(s->dir, REBUILD_REQUEST, "");
     LOCAL_STR(record) = server_config_path(s->dir, REBUILD_RECORD, "");

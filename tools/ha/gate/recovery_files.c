@@ -54,7 +54,7 @@ struct binlog_head {
 };
 
 /* Also reads MariaDB's encrypted files, whose first event is plain. */
-static bool files_read_head(const char *path, struct binlog_head *head)
+[[nodiscard]] static bool files_read_head(const char *path, struct binlog_head *head)
 {
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {

@@ -15,7 +15,7 @@ constexpr int LOCK_WAIT_S = 30;
 
 /* Serializes the changes of the mark. Returns the descriptor that holds the lock, or -1. Any user
  * who can read the data directory could lock that, so the lock is on a private file. */
-static int relax_lock(struct run *r, const struct local_server *s, double seconds)
+[[nodiscard]] static int relax_lock(struct run *r, const struct local_server *s, double seconds)
 {
     LOCAL_STR(path) = server_config_path(s->dir, GATE_LOCK_FILE, "");
     int fd = file_create(path, 0600);

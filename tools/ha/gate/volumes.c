@@ -54,7 +54,7 @@ static char *volume_find_directory(const struct local_server *s, enum volume_use
 }
 
 /* Where files must have a name, as on NFS, it is removed at once. O_EXCL follows no link. */
-static int volume_create_file(const char *dir)
+[[nodiscard]] static int volume_create_file(const char *dir)
 {
     int fd = open(dir, O_TMPFILE | O_WRONLY | O_EXCL, 0600);
     if (fd >= 0 || errno != EOPNOTSUPP) {
@@ -70,7 +70,7 @@ static int volume_create_file(const char *dir)
 }
 
 /* Returns 0 or an errno. The block is random, because some volumes do not store zeros. */
-static int volume_write_block(const char *dir)
+[[nodiscard]] static int volume_write_block(const char *dir)
 {
     char block[TEST_BYTES] = "";
     (void)!getrandom(block, sizeof block, GRND_NONBLOCK);
@@ -191,7 +191,7 @@ void volumes_forget_tester(struct volume_memory *m, size_t tester)
 
 /* This is the file system's own partition, logical volume or loop device. The disk below it may be
  * busy with other file systems while this one is frozen. */
-static bool io_read_device(dev_t device, struct io_sample *sample)
+[[nodiscard]] static bool io_read_device(dev_t device, struct io_sample *sample)
 {
     enum { READS, READ_SECTORS = 2, WRITES = 4, WRITE_SECTORS = 6, COLUMNS };
     LOCAL_STR(path) = mem_printf("/sys/dev/block/%u:%u/stat", major(device), minor(device));
@@ -211,7 +211,7 @@ static bool io_read_device(dev_t device, struct io_sample *sample)
 }
 
 /* For file systems without one device, such as ZFS, Btrfs and NFS. */
-static bool io_read_process(pid_t server, struct io_sample *sample)
+[[nodiscard]] static bool io_read_process(pid_t server, struct io_sample *sample)
 {
     LOCAL_STR(path) = mem_printf("/proc/%d/io", (int)server);
     LOCAL_BUF(text, STATISTICS_MAX);

@@ -58,7 +58,7 @@ static void wrapper_catch_stop_signals(void)
 }
 
 /* The plugin is linked at each start, because a container's directories do not outlive it. */
-static int wrapper_prepare_server(void *arg, struct errmsg *)
+[[nodiscard]] static int wrapper_prepare_server(void *arg, struct errmsg *)
 {
     const struct wrapper *w = arg;
     if (w->s->dialect.preloads_barrier) {

@@ -29,13 +29,13 @@ void shared_answer_open(struct shared_answer *shared)
 }
 
 /* Succeeds again if this process has the lock already. */
-static bool shared_answer_lock(const struct shared_answer *shared, short type)
+[[nodiscard]] static bool shared_answer_lock(const struct shared_answer *shared, short type)
 {
     return fcntl(shared->fd, F_SETLK, &(struct flock){.l_type = type}) == 0;
 }
 
-static bool shared_answer_load(const struct shared_answer *shared, double since,
-                               struct result *rows)
+[[nodiscard]] static bool shared_answer_load(const struct shared_answer *shared, double since,
+                                             struct result *rows)
 {
     struct answer_head head;
     LOCAL_BUF(bytes, SIZE_MAX);

@@ -20,7 +20,7 @@ void shared_answer_open(struct shared_answer *shared);
 /* Replaces `rows` by the answer to a question that another process has asked within the last 200
  * ms, and after this one's previous call. False: there is none. Then ask the node, and call
  * shared_answer_give, for which the other processes wait a moment. */
-bool shared_answer_take(struct shared_answer *shared, struct result *rows);
+[[nodiscard]] bool shared_answer_take(struct shared_answer *shared, struct result *rows);
 /* `rows` is NULL if the node has not answered. */
 void shared_answer_give(struct shared_answer *shared, const struct result *rows);
 

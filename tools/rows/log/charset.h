@@ -6,6 +6,6 @@
 
 /* Appends the text in UTF-8. False, and nothing is appended: the character set of this collation is
  * unknown here, the bytes are not valid in it, or the result would not convert back to them. */
-bool charset_to_utf8(const char *collation, struct span text, struct buf *out);
+[[nodiscard]] bool charset_to_utf8(const char *collation, struct span text, struct buf *out);
 
 #endif

@@ -116,8 +116,8 @@ static struct kept_table **find_table(struct log_decoder *decoder, uint64_t id)
     return at;
 }
 
-static int read_table(const struct event_format *f, struct span event, struct log_table *table,
-                      struct errmsg *em)
+[[nodiscard]] static int read_table(const struct event_format *f, struct span event,
+                                    struct log_table *table, struct errmsg *em)
 {
     struct cur rest, db, name;
     if (!table_map_read_body(f->flavour, table->body, &table->map, em)) {
@@ -133,8 +133,8 @@ static int read_table(const struct event_format *f, struct span event, struct lo
     return rv || (cur_ok(&db) && cur_ok(&name)) ? rv : event_malformed(event.data, event.len, em);
 }
 
-static int take_table_map(struct log_decoder *decoder, const struct event_format *f,
-                          struct span event, struct errmsg *em)
+[[nodiscard]] static int take_table_map(struct log_decoder *decoder, const struct event_format *f,
+                                        struct span event, struct errmsg *em)
 {
     struct cur c;
     int rv = event_body(f, event.data, event.len, &c, em);
@@ -165,8 +165,8 @@ static int take_table_map(struct log_decoder *decoder, const struct event_format
 
 /* ---- the content of an event; these return 1 for an item, 0 for none, or an error ---- */
 
-static int take_rows(struct log_decoder *decoder, const struct event_format *f, struct span event,
-                     struct log_item *item, struct errmsg *em)
+[[nodiscard]] static int take_rows(struct log_decoder *decoder, const struct event_format *f,
+                                   struct span event, struct log_item *item, struct errmsg *em)
 {
     int rv = rows_event_read(f, event.data, event.len, &decoder->unpacked, &item->rows, em);
     if (rv) {
@@ -190,8 +190,8 @@ static int take_rows(struct log_decoder *decoder, const struct event_format *f, 
     return 1;
 }
 
-static int take_fragment(struct log_decoder *decoder, struct event_format f, struct span event,
-                         struct log_item *item, struct errmsg *em)
+[[nodiscard]] static int take_fragment(struct log_decoder *decoder, struct event_format f,
+                                       struct span event, struct log_item *item, struct errmsg *em)
 {
     const struct buf *joined = &decoder->joiner.event;
     struct cur body;
@@ -201,8 +201,8 @@ static int take_fragment(struct log_decoder *decoder, struct event_format f, str
     return rv > 0 ? take_rows(decoder, &f, (struct span){joined->data, joined->len}, item, em) : rv;
 }
 
-static int take_query(struct log_decoder *decoder, const struct event_format *f, struct span event,
-                      struct log_item *item, struct errmsg *em)
+[[nodiscard]] static int take_query(struct log_decoder *decoder, const struct event_format *f,
+                                    struct span event, struct log_item *item, struct errmsg *em)
 {
     struct event_query *q = &item->query;
     int rv = event_query_read(f, event.data, event.len, q, em);
@@ -216,8 +216,8 @@ static int take_query(struct log_decoder *decoder, const struct event_format *f,
     return rv ? rv : 1;
 }
 
-static int take_statement(const struct event_format *f, struct span event, struct log_item *item,
-                          struct errmsg *em)
+[[nodiscard]] static int take_statement(const struct event_format *f, struct span event,
+                                        struct log_item *item, struct errmsg *em)
 {
     struct cur body;
     int rv = event_body(f, event.data, event.len, &body, em);
@@ -232,7 +232,8 @@ static int take_statement(const struct event_format *f, struct span event, struc
     return 1;
 }
 
-static int begin_unpacking(struct log_decoder *decoder, struct span event, struct errmsg *em)
+[[nodiscard]] static int begin_unpacking(struct log_decoder *decoder, struct span event,
+                                         struct errmsg *em)
 {
     struct event_payload payload;
     if (decoder->is_unpacking) {
@@ -246,8 +247,8 @@ static int begin_unpacking(struct log_decoder *decoder, struct span event, struc
     return rv ? rv : payload_stream_begin(decoder->payload, &payload, em);
 }
 
-static int take_content(struct log_decoder *decoder, const struct event_format *f,
-                        struct span event, struct log_item *item, struct errmsg *em)
+[[nodiscard]] static int take_content(struct log_decoder *decoder, const struct event_format *f,
+                                      struct span event, struct log_item *item, struct errmsg *em)
 {
     struct cur body;
     uint8_t type = event.data[4];
@@ -296,7 +297,7 @@ static void show_progress(struct log_decoder *decoder)
 }
 
 /* Takes the event that the stream has just returned. Returns 1 if it begins a transaction. */
-static int track_event(struct log_decoder *decoder, struct errmsg *em)
+[[nodiscard]] static int track_event(struct log_decoder *decoder, struct errmsg *em)
 {
     const struct log_stream *s = &decoder->stream;
     struct span event = decoder->event;

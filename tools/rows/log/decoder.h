@@ -36,7 +36,7 @@ struct log_txn {
 };
 
 /* Negative, 0 or positive: is `a` before, at or after `b` in the log? */
-int log_place_compare(const struct log_place *a, const struct log_place *b);
+[[nodiscard]] int log_place_compare(const struct log_place *a, const struct log_place *b);
 
 /* the name under which users know it; see names.h */
 void log_txn_name(const struct log_txn *txn, char name[LOG_NAME_SIZE]);

@@ -56,7 +56,7 @@ static const char *read_quoted(const char *p, struct buf *text)
     return *p ? p + 1 : nullptr;
 }
 
-static bool read_hex(const char *p, struct buf *bytes)
+[[nodiscard]] static bool read_hex(const char *p, struct buf *bytes)
 {
     for (p += strncmp(p, "0x", 2) ? 0 : 2; *p; p += 2) {
         p += *p == '-';

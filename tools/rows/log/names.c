@@ -56,7 +56,7 @@ static struct gtid gtid_of(const struct range *range, uint64_t number)
 }
 
 /* Compares what the numbers of two ranges count in. Places come first, in the order of the log. */
-static int compare_counters(const struct range *a, const struct range *b)
+[[nodiscard]] static int compare_counters(const struct range *a, const struct range *b)
 {
     if (!a->file != !b->file) {
         return a->file ? -1 : 1;
@@ -76,14 +76,14 @@ static int compare_ranges(const void *one, const void *other)
 
 /* ---- reading ---- */
 
-static bool read_number(const char *text, uint64_t *number)
+[[nodiscard]] static bool read_number(const char *text, uint64_t *number)
 {
     size_t digits = strspn(text, "0123456789");
     *number = strtoull(text, nullptr, 10);
     return digits > 0 && digits < 20 && !text[digits];
 }
 
-static bool add_mysql(struct txn_names *names, const char *word)
+[[nodiscard]] static bool add_mysql(struct txn_names *names, const char *word)
 {
     struct gtid gtid;
     if (!gtid_parse(&gtid, FLAVOUR_MYSQL, word, nullptr)) {
@@ -94,7 +94,7 @@ static bool add_mysql(struct txn_names *names, const char *word)
            !gtid_set_union(names->mysql, set);
 }
 
-static bool add_mariadb(struct txn_names *names, const char *word)
+[[nodiscard]] static bool add_mariadb(struct txn_names *names, const char *word)
 {
     struct gtid gtid;
     LOCAL_STR(text) = mem_str(word);

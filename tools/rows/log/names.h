@@ -29,6 +29,7 @@ bool txn_names_check_found(struct run *r, const struct txn_names *names);
 /* Tells where a search for the named transactions has to begin. If some are named by GTID, appends
  * the earliest GTIDs to `gtids`, as a set. If some are named by file and position, sets *place to
  * the earliest one and returns true. */
-bool txn_names_first(const struct txn_names *names, struct buf *gtids, struct log_place *place);
+[[nodiscard]] bool txn_names_first(const struct txn_names *names, struct buf *gtids,
+                                   struct log_place *place);
 
 #endif

@@ -44,6 +44,7 @@ void schema_free(struct table_schema *schema); /* a zeroed struct is allowed */
  *
  * E_CONTRADICTION: the columns differ in number, type, size, or anything else that the event has.
  * The message names the first difference. */
-int schema_describe(const struct table_schema *schema, struct table_map *map, struct errmsg *em);
+[[nodiscard]] int schema_describe(const struct table_schema *schema, struct table_map *map,
+                                  struct errmsg *em);
 
 #endif

@@ -12,7 +12,7 @@
 /* ---- reading ---- */
 
 /* Bytes of an unknown character set count as a text if they look like one in UTF-8. */
-static bool convert_text(const char *collation, struct span bytes, struct buf *out)
+[[nodiscard]] static bool convert_text(const char *collation, struct span bytes, struct buf *out)
 {
     if (!strcmp(collation, COLLATION_UNKNOWN)) {
         return !(bytes.len && memchr(bytes.data, 0, bytes.len)) &&
@@ -21,8 +21,9 @@ static bool convert_text(const char *collation, struct span bytes, struct buf *o
     return collation[0] && charset_to_utf8(collation, bytes, out);
 }
 
-static bool put_choice(const struct table_map *map, const struct table_map_column *column,
-                       struct span name, struct buf *out)
+[[nodiscard]] static bool put_choice(const struct table_map *map,
+                                     const struct table_map_column *column, struct span name,
+                                     struct buf *out)
 {
     if (map->logged & TABLE_MAP_CHOICES) {
         return convert_text(column->collation[0] ? column->collation : COLLATION_UNKNOWN, name,
@@ -33,8 +34,9 @@ static bool put_choice(const struct table_map *map, const struct table_map_colum
 }
 
 /* Appends the name of an ENUM value, or those of a SET. False: they are not all known. */
-static bool put_choices(const struct table_map *map, const struct table_map_column *column,
-                        uint64_t number, struct buf *out)
+[[nodiscard]] static bool put_choices(const struct table_map *map,
+                                      const struct table_map_column *column, uint64_t number,
+                                      struct buf *out)
 {
     struct cur names = column->values;
     bool is_set = column->type == TYPE_SET, is_known = column->detail > 0, is_first = true;

@@ -194,7 +194,7 @@ static void request_dump(struct log_stream *s)
 
 /* ---- events ---- */
 
-static int take_rotate(struct log_stream *s, struct span event, struct errmsg *em)
+[[nodiscard]] static int take_rotate(struct log_stream *s, struct span event, struct errmsg *em)
 {
     struct event_format without_checksum;
     struct event_rotate rotate;
@@ -214,7 +214,7 @@ static int take_rotate(struct log_stream *s, struct span event, struct errmsg *e
 }
 
 /* Returns 1 for an event of the file, 0 for one that the node has made, or an error. */
-static int take_event(struct log_stream *s, struct span event, struct errmsg *em)
+[[nodiscard]] static int take_event(struct log_stream *s, struct span event, struct errmsg *em)
 {
     struct event_header h;
     int rv = event_header_read(event.data, event.len, &h, em);

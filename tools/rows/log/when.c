@@ -19,7 +19,7 @@ static bool take_mark(const char **at, const char *marks)
 }
 
 /* Takes at least one digit and at most `digits`. False also if the number is above `max`. */
-static bool take_number(const char **at, int digits, int max, int *number)
+[[nodiscard]] static bool take_number(const char **at, int digits, int max, int *number)
 {
     const char *from = *at;
     for (*number = 0; *at - from < digits && isdigit((unsigned char)**at); ++*at) {
@@ -29,7 +29,7 @@ static bool take_number(const char **at, int digits, int max, int *number)
 }
 
 /* An age needs its unit: "2026" is more likely a year than a number of seconds. */
-static bool read_age(const char *text, int64_t *age)
+[[nodiscard]] static bool read_age(const char *text, int64_t *age)
 {
     uint64_t seconds;
     if (units_parse_number(text, &seconds) || !units_parse_duration(text, &seconds)) {
@@ -40,7 +40,7 @@ static bool read_age(const char *text, int64_t *age)
 }
 
 /* *day: its first second */
-static bool take_date(const char **at, int64_t *day)
+[[nodiscard]] static bool take_date(const char **at, int64_t *day)
 {
     int year, month, day_of_month;
     if (!take_number(at, 4, 9999, &year) || year < 1000 || !take_mark(at, "-") ||
@@ -53,7 +53,7 @@ static bool take_date(const char **at, int64_t *day)
     return tm.tm_mon == month - 1; /* timegm makes March of February 30 */
 }
 
-static bool take_clock(const char **at, int *seconds)
+[[nodiscard]] static bool take_clock(const char **at, int *seconds)
 {
     int hour, minute, second = 0, fraction;
     if (!take_number(at, 2, 23, &hour) || !take_mark(at, ":") || !take_number(at, 2, 59, &minute) ||
@@ -66,7 +66,7 @@ static bool take_clock(const char **at, int *seconds)
 }
 
 /* Reads the rest of the text: nothing, Z, UTC, +02, +0200 or +02:00. */
-static bool read_offset(const char *at, int *seconds)
+[[nodiscard]] static bool read_offset(const char *at, int *seconds)
 {
     int hours, minutes = 0;
     take_mark(&at, " ");
@@ -83,7 +83,7 @@ static bool read_offset(const char *at, int *seconds)
     return !*at;
 }
 
-static bool read_moment(const char *text, int64_t now, int64_t *moment)
+[[nodiscard]] static bool read_moment(const char *text, int64_t now, int64_t *moment)
 {
     const char *at = text;
     int64_t day = 0;

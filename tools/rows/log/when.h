@@ -10,6 +10,6 @@
 
 /* `now` and *time are seconds since 1970; *time is at least 1. False: the text has none of the
  * WHEN_FORMS. */
-bool when_parse(const char *text, int64_t now, uint32_t *time);
+[[nodiscard]] bool when_parse(const char *text, int64_t now, uint32_t *time);
 
 #endif

@@ -45,7 +45,8 @@ static void check_sees_foreign_keys(struct undo *u, const struct table *t)
 /* ---- lists of columns ---- */
 
 /* False: there is no such column, as for an index on an expression. */
-static bool list_add_column(struct column_list *list, const struct table *t, const char *name)
+[[nodiscard]] static bool list_add_column(struct column_list *list, const struct table *t,
+                                          const char *name)
 {
     for (size_t i = 0; i < t->schema.n && list->n < KEY_COLUMNS_MAX; i++) {
         if (!strcasecmp(t->schema.columns[i].name, name)) {

@@ -110,8 +110,9 @@ void table_put_key_test(const struct table *t, enum key_test test, const char *k
                         struct buf *sql);
 /* Replaces `key` with that of a logged row. Cells that `image` lacks come from `before`. False: the
  * event does not tell. */
-bool table_logged_key(const struct table *t, const struct table_map *map, const struct cell *image,
-                      const struct cell *before, struct buf *key);
+[[nodiscard]] bool table_logged_key(const struct table *t, const struct table_map *map,
+                                    const struct cell *image, const struct cell *before,
+                                    struct buf *key);
 
 /* ---- pair.c ---- */
 

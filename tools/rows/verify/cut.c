@@ -72,7 +72,8 @@ static bool cut_load(struct run *r, uint32_t server_id, uint64_t change, struct 
 }
 
 /* Adds "database<TAB>table" for each table of the list. False: the list is invalid. */
-static bool cut_list_tables(enum flavour flavour, struct span list, struct lines *tables)
+[[nodiscard]] static bool cut_list_tables(enum flavour flavour, struct span list,
+                                          struct lines *tables)
 {
     struct cur c = cur_of(list.data, list.len);
     for (struct span body = {}, row; cut_rows_next(&c, &body, &row);) {
@@ -95,8 +96,8 @@ struct cut_table_work {
 
 /* Adds the keys of the rows that the list has for one TABLE_MAP event. `list` is after the first of
  * them, which is `row`. False: a key is unknown. */
-static bool cut_add_keys(struct table *t, struct table_map *map, struct cur list, struct span row,
-                         struct lines *keys)
+[[nodiscard]] static bool cut_add_keys(struct table *t, struct table_map *map, struct cur list,
+                                       struct span row, struct lines *keys)
 {
     LOCAL_BUF(key, RUN_TEXT_MAX);
     struct cell *cells = mem_array(map->n + 1, sizeof *cells);

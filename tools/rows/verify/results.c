@@ -69,7 +69,8 @@ struct table_name {
 };
 
 /* Splits "`shop`.`orders`". False: the object is not a single table. */
-static bool results_split_name(const struct differing_object *o, struct table_name *name)
+[[nodiscard]] static bool results_split_name(const struct differing_object *o,
+                                             struct table_name *name)
 {
     const char *at = o->name;
     for (int i = 0; i < 2; i++) {

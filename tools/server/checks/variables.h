@@ -26,8 +26,8 @@ struct variable_difference {
     const char *name, *value, *source_value; /* they belong to the compared variables */
 };
 /* Finds the next unexpected difference, from *at on. False: there is none. */
-bool variables_next_difference(const struct global_variables *own,
-                               const struct global_variables *source, size_t *at,
-                               struct variable_difference *d);
+[[nodiscard]] bool variables_next_difference(const struct global_variables *own,
+                                             const struct global_variables *source, size_t *at,
+                                             struct variable_difference *d);
 
 #endif

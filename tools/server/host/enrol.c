@@ -42,8 +42,8 @@ static bool enrol_send(struct run *r, struct enrolment *e, const struct token_re
 }
 
 /* Finds this gate's password in an option file that enrol_write_credentials has made. */
-static bool enrol_read_password(const struct enrolment *e, const char *ending,
-                                uint8_t password[TOKEN_CLAIM_BYTES])
+[[nodiscard]] static bool enrol_read_password(const struct enrolment *e, const char *ending,
+                                              uint8_t password[TOKEN_CLAIM_BYTES])
 {
     LOCAL_STR(path) = mem_printf("%s%s", e->credentials, ending);
     LOCAL_STR(before) = mem_printf("\nuser = %s\npassword = ", e->user);

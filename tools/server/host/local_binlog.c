@@ -88,7 +88,7 @@ static struct binlog_walk walk_begin(const struct local_server *s)
 }
 
 /* Returns false if no file is left. */
-static bool walk_to_older_name(struct binlog_walk *w)
+[[nodiscard]] static bool walk_to_older_name(struct binlog_walk *w)
 {
     struct buf *index = &w->index;
     walk_unmap(w);
@@ -106,7 +106,7 @@ static bool walk_to_older_name(struct binlog_walk *w)
 }
 
 /* The same, and maps that file. */
-static bool walk_to_older_file(struct binlog_walk *w)
+[[nodiscard]] static bool walk_to_older_file(struct binlog_walk *w)
 {
     struct stat st;
     if (!walk_to_older_name(w)) {
@@ -127,7 +127,7 @@ static bool walk_to_older_file(struct binlog_walk *w)
 }
 
 /* Unlike tail_read_head, also reads MariaDB's encrypted files: their first event is plain. */
-static bool walk_read_head(const struct binlog_walk *w, struct event_header *h)
+[[nodiscard]] static bool walk_read_head(const struct binlog_walk *w, struct event_header *h)
 {
     struct cur c = cur_of(w->bytes, w->n);
     const uint8_t *magic = cur_bytes(&c, EVENT_MAGIC_SIZE);

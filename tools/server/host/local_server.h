@@ -125,10 +125,10 @@ bool local_server_remove(struct run *r, const struct local_server *s,
 
 /* Does the server profile require gtid_strict_mode here? The answer of the cluster is kept for
  * starts without a majority. */
-bool local_strict_read(const struct local_server *s);
+[[nodiscard]] bool local_strict_read(const struct local_server *s);
 bool local_strict_set(struct run *r, const struct local_server *s, bool is_strict);
 /* The same for the question whether the barrier has to be armed after a start. */
-bool local_armed_read(const struct local_server *s);
+[[nodiscard]] bool local_armed_read(const struct local_server *s);
 bool local_armed_set(struct run *r, const struct local_server *s, bool is_armed);
 
 /* Returns true if `gate leave` has stopped the server's commits, and its shutdown has begun. */

@@ -21,11 +21,11 @@ constexpr int NODE_LIST_MAX = 1 << 20; /* bytes */
 void node_list_begin(struct buf *list, const char *authorities, const char *address,
                      const char *certificate);
 /* Reads node->tls.ca. False: that is not such a list. */
-bool node_list_read(const struct node *node, struct buf *list);
+[[nodiscard]] bool node_list_read(const struct node *node, struct buf *list);
 /* Stores the addresses of the list, and returns their number. */
 size_t node_list_addresses(const char *list, struct env_addr addrs[NODE_ADDRS_MAX]);
 /* Asks the node for all members, and makes the next version of the list. A member that is down
  * keeps its certificate. False: node->error says why. */
-bool node_list_fetch(struct node *node, const char *list, struct buf *next);
+[[nodiscard]] bool node_list_fetch(struct node *node, const char *list, struct buf *next);
 
 #endif
