@@ -3,6 +3,7 @@
 Each setup is one test, so it has the machine to itself, and a failure costs only its own row. It stores its medians
 in the build directory, and speed_report.py turns them into tables and a chart. docs/speed.md describes the method.
 """
+
 import contextlib
 import json
 import os
@@ -35,8 +36,11 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(120 + 30 * ROUNDS * SECONDS
 
 
 def server_options(world):
-    appliers = ([f"--slave-parallel-threads={APPLIERS}", "--slave-parallel-mode=conservative"]
-                if world.flavour.startswith("mariadb") else [f"--replica-parallel-workers={APPLIERS}"])
+    appliers = (
+        [f"--slave-parallel-threads={APPLIERS}", "--slave-parallel-mode=conservative"]
+        if world.flavour.startswith("mariadb")
+        else [f"--replica-parallel-workers={APPLIERS}"]
+    )
     return [*room_for_load(world.flavour), *appliers]
 
 
@@ -50,10 +54,12 @@ class Setup:
         if not world.nodes:  # a Topology has done it
             self.ledger.prepare(self.source)
         self.sysbench = Sysbench(world, self.source)
-        self.source.sql("CREATE TABLE bench.marks (id INT AUTO_INCREMENT PRIMARY KEY); "
-                        "CREATE TABLE bench.large (id INT AUTO_INCREMENT PRIMARY KEY, bytes BLOB); "
-                        "CREATE TABLE bench.numbers (n INT PRIMARY KEY); "
-                        f"INSERT INTO bench.numbers VALUES {', '.join(f'({n})' for n in range(224))}")
+        self.source.sql(
+            "CREATE TABLE bench.marks (id INT AUTO_INCREMENT PRIMARY KEY); "
+            "CREATE TABLE bench.large (id INT AUTO_INCREMENT PRIMARY KEY, bytes BLOB); "
+            "CREATE TABLE bench.numbers (n INT PRIMARY KEY); "
+            f"INSERT INTO bench.numbers VALUES {', '.join(f'({n})' for n in range(224))}"
+        )
 
     def lag(self):
         """Waits until the other servers have applied everything. Returns the seconds that this took."""
@@ -73,12 +79,20 @@ class Setup:
             busy, stolen = processors.percentages()
         assert durability_of(self.source) == self.settings, "the source's durability changed under load"
         lag = {"lag": self.lag()} if self.others else {}
-        return {"commits": commits, "p99": p99, "busy": busy, "stolen": stolen, **lag,
-                "syncs": (disks.delayed_syncs() - syncs) / (commits * seconds)}
+        return {
+            "commits": commits,
+            "p99": p99,
+            "busy": busy,
+            "stolen": stolen,
+            **lag,
+            "syncs": (disks.delayed_syncs() - syncs) / (commits * seconds),
+        }
 
     def commit_50_mb(self):
         began = now()
-        self.source.sql("INSERT INTO bench.large (bytes) SELECT RANDOM_BYTES(1000) FROM bench.numbers a, bench.numbers b")
+        self.source.sql(
+            "INSERT INTO bench.large (bytes) SELECT RANDOM_BYTES(1000) FROM bench.numbers a, bench.numbers b"
+        )
         return now() - began
 
     def pause_after_kill(self):
@@ -127,22 +141,36 @@ def holdfast(world, relaxed=False):
 
 
 def group_replication(world, options=()):
-    servers = three_servers(world, "group", *options,
-                            "--performance-schema=ON", "--plugin-load-add=group_replication.so",
-                            "--report-host=127.0.0.1", "--group-replication-start-on-boot=OFF",
-                            f"--group-replication-group-name={uuid.uuid4()}",
-                            "--group-replication-communication-stack=XCOM",
-                            "--group-replication-recovery-get-public-key=ON")
+    servers = three_servers(
+        world,
+        "group",
+        *options,
+        "--performance-schema=ON",
+        "--plugin-load-add=group_replication.so",
+        "--report-host=127.0.0.1",
+        "--group-replication-start-on-boot=OFF",
+        f"--group-replication-group-name={uuid.uuid4()}",
+        "--group-replication-communication-stack=XCOM",
+        "--group-replication-recovery-get-public-key=ON",
+    )
     addresses = [f"127.0.0.1:{world.port()}" for _ in servers]
     for server, address in zip(servers, addresses):
-        server.locally(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; "
-                       "GRANT REPLICATION SLAVE, CONNECTION_ADMIN ON *.* TO repl")
-        server.sql(f"SET GLOBAL group_replication_local_address = '{address}', "
-                   f"GLOBAL group_replication_group_seeds = '{addresses[0]}', "
-                   f"GLOBAL group_replication_bootstrap_group = {int(server is servers[0])}; "
-                   f"START GROUP_REPLICATION USER = 'repl', PASSWORD = '{PASSWORD}'")
-    wait_for(lambda: servers[0].value("SELECT COUNT(*) FROM performance_schema.replication_group_members "
-                                      "WHERE MEMBER_STATE = 'ONLINE'"), 3, 120)
+        server.locally(
+            f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE, CONNECTION_ADMIN ON *.* TO repl"
+        )
+        server.sql(
+            f"SET GLOBAL group_replication_local_address = '{address}', "
+            f"GLOBAL group_replication_group_seeds = '{addresses[0]}', "
+            f"GLOBAL group_replication_bootstrap_group = {int(server is servers[0])}; "
+            f"START GROUP_REPLICATION USER = 'repl', PASSWORD = '{PASSWORD}'"
+        )
+    wait_for(
+        lambda: servers[0].value(
+            "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE MEMBER_STATE = 'ONLINE'"
+        ),
+        3,
+        120,
+    )
     return Setup(world, servers, syncs=0 if options else 2, fails_over=not options)
 
 
@@ -156,10 +184,15 @@ def galera(world, options=()):
     for server, address in zip(servers, addresses):
         server.stop()
         server.options += [
-            "--wsrep-on=ON", f"--wsrep-provider={GALERA}", f"--wsrep-slave-threads={APPLIERS}",
-            "--wsrep-sst-method=equal", "--innodb-autoinc-lock-mode=2", f"--wsrep-node-address={address}",
+            "--wsrep-on=ON",
+            f"--wsrep-provider={GALERA}",
+            f"--wsrep-slave-threads={APPLIERS}",
+            "--wsrep-sst-method=equal",
+            "--innodb-autoinc-lock-mode=2",
+            f"--wsrep-node-address={address}",
             f"--wsrep-cluster-address=gcomm://{'' if server is first else addresses[0]}",
-            f"--wsrep-provider-options=gmcast.listen_addr=tcp://{address};ist.recv_addr=127.0.0.1:{world.port()}"]
+            f"--wsrep-provider-options=gmcast.listen_addr=tcp://{address};ist.recv_addr=127.0.0.1:{world.port()}",
+        ]
     first.start()
     first.stop()  # now its data has the id of the cluster
     for server in others:
@@ -176,9 +209,15 @@ def group(world, options=()):
 
 
 # Setups that are compared with each other run close together, because the speed of a virtual machine drifts.
-SETUPS = {"holdfast_server": holdfast, "holdfast_cluster": partial(holdfast, relaxed=True), "single": single_server,
-          "group_durable": group, "group_relaxed": partial(group, options=RELAXED), "semi_sync": semi_sync,
-          "semi_sync_durable": partial(semi_sync, options=["--sync-relay-log=1"])}
+SETUPS = {
+    "holdfast_server": holdfast,
+    "holdfast_cluster": partial(holdfast, relaxed=True),
+    "single": single_server,
+    "group_durable": group,
+    "group_relaxed": partial(group, options=RELAXED),
+    "semi_sync": semi_sync,
+    "semi_sync_durable": partial(semi_sync, options=["--sync-relay-log=1"]),
+}
 
 
 @pytest.fixture(scope="module", autouse=True)

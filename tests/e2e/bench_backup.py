@@ -1,4 +1,5 @@
 """backup create and restore --into, beside the vendor's tool with zstd. Both write to the same disk, and sync."""
+
 import getpass
 import os
 import shutil
@@ -19,19 +20,26 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(3600)]
 
 def fill(server):
     """The rows compress about as well as sysbench's."""
-    server.locally("CREATE TABLE hf_load.big (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL);"
-                   "CREATE TABLE hf_load.numbers (n INT PRIMARY KEY); INSERT INTO hf_load.numbers VALUES "
-                   + ", ".join(f"({n})" for n in range(100000)))
+    server.locally(
+        "CREATE TABLE hf_load.big (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL);"
+        "CREATE TABLE hf_load.numbers (n INT PRIMARY KEY); INSERT INTO hf_load.numbers VALUES "
+        + ", ".join(f"({n})" for n in range(100000))
+    )
     for first in range(0, ROWS, 100000):
-        server.locally(f"USE hf_load; INSERT INTO big SELECT {first} + n, n, LEFT(SHA2({first} + n, 512), 120), RPAD('', 60, n) FROM numbers")
+        server.locally(
+            f"USE hf_load; INSERT INTO big SELECT {first} + n, n, LEFT(SHA2({first} + n, 512), 120), RPAD('', 60, n) FROM numbers"
+        )
     server.restart()
 
 
 def peak_memory(world, command):
     """Runs a command. Returns the highest sum of the resident sizes of its Holdfast processes, in MiB."""
+
     def resident(pid):
         try:
-            own = int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * Path(f"/proc/{pid}/comm").read_text().startswith("holdfast")
+            own = int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * Path(
+                f"/proc/{pid}/comm"
+            ).read_text().startswith("holdfast")
             return own + sum(map(resident, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
         except OSError:
             return 0
@@ -77,7 +85,11 @@ def test_backup_and_restore(world):
         results.add(name, "backup, s", now() - began)
         began = now()
         if name == "holdfast":
-            results.add(name, "restore, MiB of memory", peak_memory(world, node.command("restore", "--into", data, "--server-user", getpass.getuser())))
+            results.add(
+                name,
+                "restore, MiB of memory",
+                peak_memory(world, node.command("restore", "--into", data, "--server-user", getpass.getuser())),
+            )
         else:
             shell(f"zstd -dc {packed} | {unpack}; sync -f {data}")
             results.add(name, "files only, s", now() - began)

@@ -1,4 +1,5 @@
 """What the barrier costs in commits per second. Two sources take turns, each with a cluster of its own."""
+
 import pytest
 
 from harness import BOTH, SickDisk, flavours
@@ -25,8 +26,10 @@ def start_source(world, name, first_id, is_managed):
 def test_commits_with_and_without_the_barrier(world, disks):
     if disks == "1ms":
         SickDisk(world).slow(0.001)
-    rivals = {"with the barrier": start_source(world, "managed", 1, True),
-              "without": start_source(world, "protected", 4, False)}
+    rivals = {
+        "with the barrier": start_source(world, "managed", 1, True),
+        "without": start_source(world, "protected", 4, False),
+    }
     results = Results()
     for sysbench in rivals.values():
         sysbench.run(16, 2)  # warms the server up

@@ -3,6 +3,7 @@
 All nodes share one disk here, so the commits suffer more than with a disk for each node. For comparison, dd writes
 as many bytes in the pieces in which files are fetched.
 """
+
 import contextlib
 import os
 import time
@@ -23,14 +24,18 @@ class Bench:
     def __init__(self, world):
         self.world, self.cluster, self.results = world, world.cluster(), Results()
         self.source = world.protected_source(self.cluster, options=room_for_load(world.flavour))
-        self.source.sql("CREATE TABLE hf_load.big (v BLOB) ENGINE=BLACKHOLE; CREATE TABLE hf_load.numbers (n INT); "
-                        f"INSERT INTO hf_load.numbers VALUES {', '.join(['(1)'] * 1024)}")
+        self.source.sql(
+            "CREATE TABLE hf_load.big (v BLOB) ENGINE=BLACKHOLE; CREATE TABLE hf_load.numbers (n INT); "
+            f"INSERT INTO hf_load.numbers VALUES {', '.join(['(1)'] * 1024)}"
+        )
         self.leader = self.cluster.leader()
         self.load = world.load(self.source, pause=0)
 
     def write_binlog(self):
-        self.source.sql("INSERT INTO hf_load.big SELECT RANDOM_BYTES(1024) FROM hf_load.numbers;" * MIB
-                        + "FLUSH BINARY LOGS", timeout=900)
+        self.source.sql(
+            "INSERT INTO hf_load.big SELECT RANDOM_BYTES(1024) FROM hf_load.numbers;" * MIB + "FLUSH BINARY LOGS",
+            timeout=900,
+        )
 
     @contextlib.contextmanager
     def measure(self, title, mib=None):
@@ -70,10 +75,20 @@ def test_a_node_that_was_away(world, read_from):
         bench.write_binlog()
         world.run("sync", quiet=True)
         with bench.measure("dd", MIB):
-            world.run("dd", "if=/dev/zero", f"of={world.dir}/dd", "bs=256K", f"count={4 * MIB}", "oflag=direct,dsync",
-                      quiet=True, timeout=900)
+            world.run(
+                "dd",
+                "if=/dev/zero",
+                f"of={world.dir}/dd",
+                "bs=256K",
+                f"count={4 * MIB}",
+                "oflag=direct,dsync",
+                quiet=True,
+                timeout=900,
+            )
         (world.dir / "dd").unlink()
-        lacked = [file for node in bench.cluster if node is not away for file in node.binlogs()[len(away.binlogs()) - 1:]]
+        lacked = [
+            file for node in bench.cluster if node is not away for file in node.binlogs()[len(away.binlogs()) - 1 :]
+        ]
         world.run("vmtouch", "-qt" if read_from == "memory" else "-qe", *lacked, quiet=True)
         lock = read_from == "memory" and world.start("vmtouch", "-ql", *lacked, log="vmtouch.log")
         with bench.measure("the node catches up", MIB):
@@ -99,7 +114,9 @@ def test_a_node_returns_under_load(world, away_s):
     title = f"away for {away_s} s"
     results.add(title, "MB/s before", bulk.megabytes() / (now() - began))
     for name, member in [("leader", leader), ("follower", node)]:
-        results.add(title, f"{name}, CPU s/GB", 1000 * footprint.processor_seconds(member.process.pid) / bulk.megabytes())
+        results.add(
+            title, f"{name}, CPU s/GB", 1000 * footprint.processor_seconds(member.process.pid) / bulk.megabytes()
+        )
     node.kill()
     killed = now()
     time.sleep(away_s)

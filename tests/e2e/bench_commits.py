@@ -1,4 +1,5 @@
 """Commits on a real source: where the time of an ACK goes, and what Holdfast and its status page cost."""
+
 import re
 import statistics
 
@@ -8,8 +9,13 @@ from harness import BOTH, MYSQL_9_7, SickDisk, flavours, wait_for
 from harness.bench import RELAXED, ROUNDS, Results, Sysbench, builds, cluster_of, room_for_load, turns
 from harness.programs import built
 
-STAGES = {"receive": "receive", "wal": "own log on disk", "peers": "a majority has it", "ack": "send the ACK",
-          "total": "total"}
+STAGES = {
+    "receive": "receive",
+    "wal": "own log on disk",
+    "peers": "a majority has it",
+    "ack": "send the ACK",
+    "total": "total",
+}
 DURABLE = ["--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1"]
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
@@ -79,8 +85,9 @@ def test_a_durable_source(world):
 def test_fifty_open_pages_and_twenty_scrapes_a_second(world):
     cluster = world.cluster(http=True)
     sysbench = Sysbench(world, world.protected_source(cluster, options=room_for_load(world.flavour)))
-    watchers = world.start(built("tests/bench/http_watchers"), re.sub(".*:", "", cluster.leader().http_address),
-                           log="watchers.log")
+    watchers = world.start(
+        built("tests/bench/http_watchers"), re.sub(".*:", "", cluster.leader().http_address), log="watchers.log"
+    )
     rates = {watchers.resume: [], watchers.pause: []}
     for switch in turns(rates, 4 * ROUNDS):
         switch()
@@ -88,4 +95,6 @@ def test_fifty_open_pages_and_twenty_scrapes_a_second(world):
     assert watchers.running, "the watchers got no answer"
     ratios = [watched / alone for watched, alone in zip(*rates.values())]
     low, middle, high = statistics.quantiles(ratios)
-    print(f"commits while watched: {middle:.2f} of those without (the middle half of the pairs: {low:.2f} to {high:.2f})")
+    print(
+        f"commits while watched: {middle:.2f} of those without (the middle half of the pairs: {low:.2f} to {high:.2f})"
+    )

@@ -2,6 +2,7 @@
 
 With HOLDFAST_BENCH_AGAINST=DIRECTORY, another build takes turns with this one. That is how an experiment is judged.
 """
+
 import json
 import os
 import time
@@ -28,9 +29,11 @@ class NativeReceiver:
     def __init__(self, world, sample):
         self.source, self.server = SyntheticSource(world, sample), world.server("native")
         self.server.enable_semi_sync_replica()
-        self.server.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={self.source.port}, "
-                        f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, SOURCE_AUTO_POSITION=0, "
-                        "SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA IO_THREAD")
+        self.server.sql(
+            f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={self.source.port}, "
+            f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, SOURCE_AUTO_POSITION=0, "
+            "SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA IO_THREAD"
+        )
 
     def measure(self, **load):
         before = thread_usage(self.server.process.pid)
@@ -48,9 +51,11 @@ def start_rivals(world, sample, warm_up):
     return rivals
 
 
-@pytest.mark.parametrize("rows, load", [(1, {"clients": 1}), (1, {"rate": 200}), (12, {"rate": 2000}),
-                                        (1, {"clients": 16}), (1, {"rate": 20000})],
-                         ids=["one_client", "seldom", "ordinary", "sixteen_clients", "often"])
+@pytest.mark.parametrize(
+    "rows, load",
+    [(1, {"clients": 1}), (1, {"rate": 200}), (12, {"rate": 2000}), (1, {"clients": 16}), (1, {"rate": 20000})],
+    ids=["one_client", "seldom", "ordinary", "sixteen_clients", "often"],
+)
 @flavours(soak=MYSQL_9_7)
 def test_the_cost_of_a_commit(world, rows, load):
     rivals, results = start_rivals(world, record_sample(world, rows), 1), Results()
@@ -75,8 +80,11 @@ def test_the_cost_of_a_commit(world, rows, load):
     results.print_ratios("this build")
 
 
-@pytest.mark.parametrize("rows, clients, statements", [(1, 20000, sysbench_rows), (5000, 10, sysbench_rows),
-                                                       (5000, 10, orders)], ids=["small", "large", "compressible"])
+@pytest.mark.parametrize(
+    "rows, clients, statements",
+    [(1, 20000, sysbench_rows), (5000, 10, sysbench_rows), (5000, 10, orders)],
+    ids=["small", "large", "compressible"],
+)
 @flavours(soak=MYSQL_9_7)
 def test_the_cost_of_a_byte(world, rows, clients, statements):
     """The transactions have 470 bytes or 1 MB, and about 10 MB of them wait for their ACKs at any time."""
@@ -87,8 +95,11 @@ def test_the_cost_of_a_byte(world, rows, clients, statements):
         result, used = rivals[name].measure(clients=clients)
         gigabytes = result["bytes"] / 1e9
         results.add(name, "MB/s", result["bytes"] / 1e6 / result["seconds"])
-        results.add(name, "the leader's busiest thread, CPU s/GB",
-                    max(value for (_, key), value in used[0].items() if key == "seconds") / gigabytes)
+        results.add(
+            name,
+            "the leader's busiest thread, CPU s/GB",
+            max(value for (_, key), value in used[0].items() if key == "seconds") / gigabytes,
+        )
         results.add(name, "the leader", total(used[:1], "seconds") / gigabytes)
         if used[1:]:
             results.add(name, "a follower", total(used[1:], "seconds") / 2 / gigabytes)
@@ -102,8 +113,10 @@ def test_compression_on_narrow_links(world, rows, clients):
     """Each follower receives 500 Mbit/s, as if both shared the leader's link of 1 Gbit/s."""
     network, sample, results = world.network(), record_sample(world, rows, orders), Results()
     places = [network.place() for _ in range(3)]
-    rivals = {name: Receivers(world, sample, program, places)
-              for name, program in {**builds(), "off": built("holdfastd"), "on": built("holdfastd")}.items()}
+    rivals = {
+        name: Receivers(world, sample, program, places)
+        for name, program in {**builds(), "off": built("holdfastd"), "on": built("holdfastd")}.items()
+    }
     for value in ("off", "on"):
         rivals[value].cluster.holdfast("setting", "set", f"log_compression={value}")
     for place in places[1:]:
@@ -148,19 +161,26 @@ def test_a_sustained_load(world):
 
     def observe():
         """In megabytes. The uploader is a child of one node, and may move to another."""
+
         def end_of(node):
             newest = node.binlogs()[-1]
             return int(newest.suffix[1:]) * source.file_bytes + newest.stat().st_size
 
         ends, (replica,) = [end_of(node) for node in cluster], serving.status()["replicas"]
-        return {what: value / 1e6 for what, value in {
-            **{f"memory of {node}": footprint.own_memory(node.process.pid) for node in cluster},
-            "memory of their children": sum(footprint.own_memory_of_descendants(node.process.pid) for node in cluster),
-            "a follower's lag": max(ends) - min(ends),
-            "the reader's lag": replica["unsent_bytes"],
-            "the archive's lag": uploads.show()["archive"]["lag_bytes"],
-            "the archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]),
-            "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes}.items()}
+        return {
+            what: value / 1e6
+            for what, value in {
+                **{f"memory of {node}": footprint.own_memory(node.process.pid) for node in cluster},
+                "memory of their children": sum(
+                    footprint.own_memory_of_descendants(node.process.pid) for node in cluster
+                ),
+                "a follower's lag": max(ends) - min(ends),
+                "the reader's lag": replica["unsent_bytes"],
+                "the archive's lag": uploads.show()["archive"]["lag_bytes"],
+                "the archive": int(world.run("du", "-sb", uploads.dir, quiet=True, check=False).out.split()[0]),
+                "a node's files": max(len(node.binlogs()) for node in cluster) * source.file_bytes,
+            }.items()
+        }
 
     processors, this_minute, began, seen = ProcessorTime(), ProcessorTime(), now(), []
     source.begin(60 * MINUTES, rate=RATE)
@@ -172,8 +192,10 @@ def test_a_sustained_load(world):
             restarted.start()
         seen.append(observe())
         if step % 6 == 0:
-            world.note(f"minute {step // 6}, {this_minute.percentages()[1]:.0f} % steal time, in MB:",
-                       {what: round(value) for what, value in seen[-1].items()})
+            world.note(
+                f"minute {step // 6}, {this_minute.percentages()[1]:.0f} % steal time, in MB:",
+                {what: round(value) for what, value in seen[-1].items()},
+            )
             this_minute = ProcessorTime()
             node = cluster.nodes[step // 6 % 3]
             compare(node, node.binlogs()[-3:-2])
@@ -192,10 +214,12 @@ def test_a_sustained_load(world):
             results.add(f"quarter {4 * number // len(seen) + 1}", what, value)
     results.print()
     print({what: round(max(sample[what] for sample in seen)) for what in seen[0]}, "at most")
-    print(f"{result['commits'] / result['seconds']:,.0f} transactions/s, "
-          f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time, "
-          f"{len(compared)} files compared. ACKs in ms:",
-          {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")})
+    print(
+        f"{result['commits'] / result['seconds']:,.0f} transactions/s, "
+        f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time, "
+        f"{len(compared)} files compared. ACKs in ms:",
+        {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")},
+    )
     assert result["slowest"] < 5e6 and result["p99.9"] < 1e6, "transactions have waited for seconds"
     assert len(compared) > MINUTES
     for what in seen[0]:

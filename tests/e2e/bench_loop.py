@@ -1,4 +1,5 @@
 """How busy the thread that sends the ACKs is in a large installation, and how long commands delay a commit."""
+
 import os
 import time
 
@@ -12,10 +13,22 @@ FILES = int(os.environ.get("HOLDFAST_BENCH_FILES", 5000))
 UUIDS = int(os.environ.get("HOLDFAST_BENCH_UUIDS", 500))
 REPLICAS = int(os.environ.get("HOLDFAST_BENCH_REPLICAS", 30))  # each takes about 400 MB of memory
 
-COMMANDS = ["status", "status --verbose", "server list", "member list", "alarm list", "history", "backup list",
-            "archive show", "log list", "log verify", "log find --table shop.none",
-            f"log purge --to mysql-bin.{FILES - 1:06} --force --dry-run", "check --db-user ops",
-            f"log purge --to mysql-bin.{FILES // 2:06} --force --yes"]
+COMMANDS = [
+    "status",
+    "status --verbose",
+    "server list",
+    "member list",
+    "alarm list",
+    "history",
+    "backup list",
+    "archive show",
+    "log list",
+    "log verify",
+    "log find --table shop.none",
+    f"log purge --to mysql-bin.{FILES - 1:06} --force --dry-run",
+    "check --db-user ops",
+    f"log purge --to mysql-bin.{FILES // 2:06} --force --yes",
+]
 
 pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(3600)]
 
@@ -29,7 +42,9 @@ def test_the_loop_in_a_large_installation(world):
     world.load(shop.source, clients=1, pause=0.017)
     time.sleep(5)
     began = now()
-    results.add("no command", "loop busy, %", 100 * loop_share(leader, int(os.environ.get("HOLDFAST_BENCH_SECONDS", 20))))
+    results.add(
+        "no command", "loop busy, %", 100 * loop_share(leader, int(os.environ.get("HOLDFAST_BENCH_SECONDS", 20)))
+    )
     results.add("no command", "commits/s", len(world.ledger.commits(began)) / (now() - began))
     results.add("no command", "longest pause, ms", 1000 * world.ledger.longest_pause(began))
     for command in COMMANDS:

@@ -1,4 +1,5 @@
 """The pause of commits, and the time until all scheduled events run, with HOLDFAST_EVENTS of them (50,000)."""
+
 import os
 import time
 
@@ -27,14 +28,24 @@ def test_source_changes_with_many_events(world):
     wait_for(lambda: topology.change()["step"], "done", 3600)
     took = time.monotonic() - began
     topology.wait_failover()
-    print(f"MEASURED failover: commits pause for {world.ledger.longest_pause():.2f} s; all events run after {took:.0f} s")
+    print(
+        f"MEASURED failover: commits pause for {world.ledger.longest_pause():.2f} s; all events run after {took:.0f} s"
+    )
     assert topology.source.sql(STATES) == before
 
-    wait_for(lambda: topology.heir.value("SELECT COUNT(*) FROM information_schema.EVENTS WHERE ORIGINATOR = "
-                                         f"{topology.source.value('SELECT @@server_id')}"), EVENTS, 3600)
+    wait_for(
+        lambda: topology.heir.value(
+            "SELECT COUNT(*) FROM information_schema.EVENTS WHERE ORIGINATOR = "
+            f"{topology.source.value('SELECT @@server_id')}"
+        ),
+        EVENTS,
+        3600,
+    )
     began = time.monotonic()
     change = topology.cluster.json(*topology.ops_words("switchover", topology.heir), timeout=3600)["change"]
     topology.update_roles()
-    print(f"MEASURED switchover: commits pause for {change['pause_ms']} ms; "
-          f"all events run after {time.monotonic() - began:.0f} s")
+    print(
+        f"MEASURED switchover: commits pause for {change['pause_ms']} ms; "
+        f"all events run after {time.monotonic() - began:.0f} s"
+    )
     assert topology.source.sql(STATES) == before

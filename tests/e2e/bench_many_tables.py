@@ -4,6 +4,7 @@ The first run of each size makes its tables (harness/many_tables.py), which take
 tables need 2 GB for that template, and 2 GB for each of the three servers. HOLDFAST_BENCH_TURNS=0 waits for the end
 of the background pass; otherwise its duration is extrapolated from that many minutes.
 """
+
 import os
 import re
 import resource
@@ -21,8 +22,13 @@ COLUMNS = int(os.environ.get("HOLDFAST_BENCH_COLUMNS", 800000))  # in 1,000 tabl
 COMMITS = int(os.environ.get("HOLDFAST_BENCH_COMMITS", 4000))
 REPLICAS = int(os.environ.get("HOLDFAST_BENCH_REPLICAS", 30))
 TURNS = int(os.environ.get("HOLDFAST_BENCH_TURNS", 3))
-OPTIONS = ["--table-open-cache=2000", "--table-definition-cache=2000", "--innodb-buffer-pool-size=512M", "--innodb-strict-mode=0",
-           "--loose-innodb-validate-tablespace-paths=OFF"]
+OPTIONS = [
+    "--table-open-cache=2000",
+    "--table-definition-cache=2000",
+    "--innodb-buffer-pool-size=512M",
+    "--innodb-strict-mode=0",
+    "--loose-innodb-validate-tablespace-paths=OFF",
+]
 
 pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(4 * 3600)]
 
@@ -53,18 +59,27 @@ def measure_rejoin(topology):
     began = now()
     wait_for(lambda: topology.state(old), "replica", 600)
     took = now() - began
-    say(f"rejoin: {took:.1f} s, and {processor_seconds(topology.source) - before:.1f} s of processor time on the new source; "
-        f"the old one is {listed(topology, old, 'data')}")
+    say(
+        f"rejoin: {took:.1f} s, and {processor_seconds(topology.source) - before:.1f} s of processor time on the new source; "
+        f"the old one is {listed(topology, old, 'data')}"
+    )
     assert old.replicates()
     return took
 
 
 def measure_pass(topology, tables, rate, turns):
     """Returns the seconds of a background pass over both replicas."""
+
     def tables_done(server):
         record = bytes.fromhex(topology.cluster.leader().rows(f"SHOW VERIFICATION {server.port}")[0]["Record"])
         place = re.search(b"tenant_".hex().encode() + rb"([0-9a-f]{8})\.[DR]\.", record)
-        return tables if listed(topology, server) == "verified" else 25 * int(bytes.fromhex(place[1].decode())) if place else 0
+        return (
+            tables
+            if listed(topology, server) == "verified"
+            else 25 * int(bytes.fromhex(place[1].decode()))
+            if place
+            else 0
+        )
 
     replicas, before, began = (topology.heir, topology.third), processor_seconds(topology.source), now()
     topology.set("verify_interval=1")  # the leader does not wait for the new source to settle
@@ -77,8 +92,10 @@ def measure_pass(topology, tables, rate, turns):
     topology.set("verify_rate=0")
     time.sleep(3)  # the job stores its place
     done = min(map(tables_done, replicas))
-    say(f"verify_rate={rate}: {done} tables on both replicas in {took:.0f} s, so a pass takes {took * tables / done / 60:.0f} min; "
-        f"{(processor_seconds(topology.source) - before) * 1000 / done:.1f} ms of the source's processor time for each table")
+    say(
+        f"verify_rate={rate}: {done} tables on both replicas in {took:.0f} s, so a pass takes {took * tables / done / 60:.0f} min; "
+        f"{(processor_seconds(topology.source) - before) * 1000 / done:.1f} ms of the source's processor time for each table"
+    )
     return took * tables / done
 
 

@@ -1,4 +1,5 @@
 """Holdfast alone, with more load than the machine sustains, and with background work that competes with commits."""
+
 import collections
 import os
 import time
@@ -27,14 +28,17 @@ class BackgroundWork:
         cluster.add_user("repl")
         receivers.source.run(1, clients=1)
         self.serving = cluster.followers()[0]
-        self.reader = world.start(built("tests/bench/stream_reader"), "follow", self.serving.port, "repl", PASSWORD,
-                                  log="reader.log")
+        self.reader = world.start(
+            built("tests/bench/stream_reader"), "follow", self.serving.port, "repl", PASSWORD, log="reader.log"
+        )
 
     def lags(self):
         """In megabytes."""
         assert self.reader.running, self.reader.output
-        return {"the reader's lag": self.serving.status()["replicas"][0]["unsent_bytes"] / 1e6,
-                "the archive's lag": self.uploads.show()["archive"]["lag_bytes"] / 1e6}
+        return {
+            "the reader's lag": self.serving.status()["replicas"][0]["unsent_bytes"] / 1e6,
+            "the archive's lag": self.uploads.show()["archive"]["lag_bytes"] / 1e6,
+        }
 
 
 def sustained_rate(receivers):
@@ -47,7 +51,8 @@ def findings_of(node):
     """The problems that status shows, and the resources that it calls saturated."""
     status = node.status()
     return {problem["kind"] for problem in status["problems"]} | {
-        f"{member['saturated']} of a {member['state']}" for member in status["members"] if member.get("saturated")}
+        f"{member['saturated']} of a {member['state']}" for member in status["members"] if member.get("saturated")
+    }
 
 
 @flavours(soak=MYSQL_9_7)
@@ -67,10 +72,14 @@ def test_an_overload(world):
             results.add(f"quarter {4 * step // steps + 1}", what, megabytes)
     result, (busy, steal) = source.result(), processors.percentages()
     results.print()
-    print(f"{result['commits'] / result['seconds']:,.0f} of {rate * 3 // 2:,} transactions/s, "
-          f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time.",
-          "ACKs in ms:", {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")},
-          f"Status in {steps - 1} samples:", dict(findings))
+    print(
+        f"{result['commits'] / result['seconds']:,.0f} of {rate * 3 // 2:,} transactions/s, "
+        f"{result['bytes'] / result['seconds'] / 1e6:.1f} MB/s, {busy:.0f} % CPU including {steal:.0f} % steal time.",
+        "ACKs in ms:",
+        {what: result[what] / 1000 for what in ("p50", "p99", "p99.9", "slowest")},
+        f"Status in {steps - 1} samples:",
+        dict(findings),
+    )
     work.uploads.wait_caught_up(600)
     assert leader.variables()["term"] == term, "the leader has changed"
     # The synthetic source does not answer questions about its settings, and the archive may give way.
@@ -117,8 +126,18 @@ def test_readers_of_old_files(world):
             cluster.holdfast("setting", "set", "max_binlog_total_size=0")
             source.run(10, clients=CLIENTS)
         source.begin(2 * SECONDS, clients=CLIENTS)
-        readers = world.start("sh", "-c", 'while "$@"; do :; done', "sh", built("tests/bench/stream_reader"),
-                              cluster.leader().port, "repl", PASSWORD, 4, log="readers.log")
+        readers = world.start(
+            "sh",
+            "-c",
+            'while "$@"; do :; done',
+            "sh",
+            built("tests/bench/stream_reader"),
+            cluster.leader().port,
+            "repl",
+            PASSWORD,
+            4,
+            log="readers.log",
+        )
         written = cluster.leader().bytes_written()
         result = source.result()
         written = cluster.leader().bytes_written() - written

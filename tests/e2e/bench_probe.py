@@ -1,4 +1,5 @@
 """What the probe costs in commits per second."""
+
 import os
 import statistics
 

@@ -2,6 +2,7 @@
 
 The larger size needs four times its rows in free disk space.
 """
+
 import contextlib
 import os
 import shutil
@@ -25,11 +26,15 @@ pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(4 *
 def fill(server, megabytes, tables):
     """The rows compress to about a half. They are not logged, so a replica gets them only as a copy."""
     for table in tables:
-        server.locally(f"CREATE TABLE large.t{table} (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(128) NOT NULL, "
-                       "d CHAR(128) NOT NULL, pad CHAR(100) NOT NULL)")
+        server.locally(
+            f"CREATE TABLE large.t{table} (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(128) NOT NULL, "
+            "d CHAR(128) NOT NULL, pad CHAR(100) NOT NULL)"
+        )
         for first in range(0, megabytes * 1_000_000 // TABLES // ROW_BYTES, BATCH):
-            server.locally(f"INSERT INTO large.t{table} SELECT {first} + n, n, SHA2({first} + n, 512), "
-                           f"SHA2(CONCAT({table}, {first} + n), 512), RPAD('', 100, n) FROM large.numbers")
+            server.locally(
+                f"INSERT INTO large.t{table} SELECT {first} + n, n, SHA2({first} + n, 512), "
+                f"SHA2(CONCAT({table}, {first} + n), 512), RPAD('', 100, n) FROM large.numbers"
+            )
         server.locally(f"ANALYZE TABLE large.t{table}")
 
 
@@ -61,8 +66,10 @@ def test_procedures_with_real_rows(world, megabytes):
     topology.set("backup_rate=0")
     topology.set("verify_rate=0")
     topology.ops("set", "--priority", "100", heir)  # the third server never gets the rows
-    old.locally("CREATE DATABASE large; CREATE TABLE large.numbers (n INT PRIMARY KEY); "
-                "INSERT INTO large.numbers VALUES " + ", ".join(f"({n})" for n in range(BATCH)))
+    old.locally(
+        "CREATE DATABASE large; CREATE TABLE large.numbers (n INT PRIMARY KEY); "
+        "INSERT INTO large.numbers VALUES " + ", ".join(f"({n})" for n in range(BATCH))
+    )
     for filling in [world.background(fill, old, megabytes, range(first, TABLES, 2)) for first in (0, 1)]:
         filling.result(3 * 3600)
     print("\nMB of tables:", sum(path.stat().st_size for path in old.dir.glob("data/large/*")) // 1_000_000)

@@ -2,6 +2,7 @@
 
 HOLDFAST_BENCH_GB is the size of the binlog.
 """
+
 import contextlib
 import json
 import math
@@ -54,9 +55,9 @@ def idle_seconds():
 
 
 @flavours(soak=MYSQL_9_7)
-@pytest.mark.parametrize("file_size", [10 ** 9, 10 ** 8])
+@pytest.mark.parametrize("file_size", [10**9, 10**8])
 def test_the_archive_with_a_distant_service(world, file_size):
-    files = max(1, round(gigabytes(2) * 10 ** 9 / file_size))
+    files = max(1, round(gigabytes(2) * 10**9 / file_size))
     size, source = files * file_size, world.server("source", options=NO_SYNC)
     node, cluster = copy_long_binlog(world, source, files, file_size)
     s3, results = world.s3(), Results()
@@ -76,7 +77,11 @@ def test_the_archive_with_a_distant_service(world, file_size):
             time.sleep(0.2)
     pid = uploads.program(node).pid
     results.add("upload", "CPU s/GB of the uploader", cpu_seconds(pid) * 1e9 / size)
-    results.add("upload", "its peak memory, MB", int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1000)
+    results.add(
+        "upload",
+        "its peak memory, MB",
+        int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1000,
+    )
 
     cluster.holdfast("log", "purge", "--to", node.binlogs()[-1].name, "--yes")
     with measured("search through the node"):
@@ -89,18 +94,21 @@ def test_the_archive_with_a_distant_service(world, file_size):
 def test_find_and_undo_a_mistake_before_much_other_binlog(world):
     source = world.server("source", options=NO_SYNC)
     source.add_admin("ops")
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.prices (id INT PRIMARY KEY, cents INT); "
-               "INSERT INTO shop.prices VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1001)))
+    source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.prices (id INT PRIMARY KEY, cents INT); "
+        "INSERT INTO shop.prices VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1001))
+    )
     source.sql("UPDATE shop.prices SET cents = 0")
-    size = gigabytes(10) * 10 ** 9
-    files = math.ceil(size / 10 ** 9)
+    size = gigabytes(10) * 10**9
+    files = math.ceil(size / 10**9)
     node, _ = copy_long_binlog(world, source, files, int(size / files))
     results = Results()
 
     for name in turns(["search"]):
         began = now()
-        found = node.holdfast("--format", "json", "log", "find", "--table", "shop.prices", "--kind", "update",
-                              quiet=True, timeout=3000).out
+        found = node.holdfast(
+            "--format", "json", "log", "find", "--table", "shop.prices", "--kind", "update", quiet=True, timeout=3000
+        ).out
         results.add(name, "log find, s", now() - began)
         report = node.json("undo", json.loads(found)["gtid"], "--db-user", "ops", timeout=3000)
         results.add(name, "with undo, s", now() - began)

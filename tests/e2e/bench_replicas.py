@@ -1,4 +1,5 @@
 """How fast and how soon replicas get the binlog, and what they cost a node. The replicas only count bytes."""
+
 import re
 import resource
 import subprocess
@@ -19,13 +20,18 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 @flavours(soak=MYSQL_9_7)
 def test_streams_of_a_node_and_of_mysqld(world, row_bytes):
     """Both have the same binlog of 256 MiB. "copy" sends as many bytes from memory: nothing can be faster."""
-    source = world.server("source", options=[*room_for_load(world.flavour), "--sync-binlog=0",
-                                             "--innodb-flush-log-at-trx-commit=0"])
-    source.sql("CREATE DATABASE bench; CREATE TABLE bench.t (id BIGINT AUTO_INCREMENT PRIMARY KEY, v LONGTEXT); "
-               "CREATE PROCEDURE bench.fill(n INT) WHILE n > 0 DO "
-               f"INSERT INTO bench.t (v) VALUES (REPEAT('x', {row_bytes})); SET n = n - 1; END WHILE")
-    for client in [world.background(source.sql, f"CALL bench.fill({(64 << 20) // (row_bytes + 320)})", timeout=900)
-                   for _ in range(4)]:
+    source = world.server(
+        "source", options=[*room_for_load(world.flavour), "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0"]
+    )
+    source.sql(
+        "CREATE DATABASE bench; CREATE TABLE bench.t (id BIGINT AUTO_INCREMENT PRIMARY KEY, v LONGTEXT); "
+        "CREATE PROCEDURE bench.fill(n INT) WHILE n > 0 DO "
+        f"INSERT INTO bench.t (v) VALUES (REPEAT('x', {row_bytes})); SET n = n - 1; END WHILE"
+    )
+    for client in [
+        world.background(source.sql, f"CALL bench.fill({(64 << 20) // (row_bytes + 320)})", timeout=900)
+        for _ in range(4)
+    ]:
         client.result()
     source.add_user("follower")
     cluster = world.cluster(size=1)
@@ -39,8 +45,10 @@ def test_streams_of_a_node_and_of_mysqld(world, row_bytes):
 
     results = Results()
     for way in turns(["1", "8", "1 gtid", "8 gtid", "1 tls", "8 tls"]):
-        streams = {name: read(server.port, "follower", PASSWORD, *way.split())
-                   for name, server in [("mysqld", source), ("node", cluster[1])]}
+        streams = {
+            name: read(server.port, "follower", PASSWORD, *way.split())
+            for name, server in [("mysqld", source), ("node", cluster[1])]
+        }
         assert streams["node"][0] >= 0.99 * streams["mysqld"][0]
         if "tls" not in way:
             streams["copy"] = read("copy", streams["mysqld"][0], way.split()[0])
@@ -59,8 +67,9 @@ def test_how_soon_a_replica_of_a_follower_has_a_commit(world):
 
     def measure(title):
         for _ in range(ROUNDS):
-            said = world.run(built(READER), "lag", cluster.followers()[0].port, "follower", PASSWORD, source.port, 400,
-                             quiet=True).out
+            said = world.run(
+                built(READER), "lag", cluster.followers()[0].port, "follower", PASSWORD, source.port, 400, quiet=True
+            ).out
             for column, milliseconds in zip(("median, ms", "99th percentile"), re.findall(r"([\d.]+) ms", said)):
                 results.add(title, column, float(milliseconds))
 
@@ -79,11 +88,22 @@ def test_the_memory_for_a_thousand_waiting_replicas(world):
     world.protected_source(cluster)
     for node, words in zip(cluster.followers(), [(), ("tls",)]):  # a node would use its freed memory again
         before = footprint.own_memory(node.process.pid)
-        readers = world.start(built(READER), "hold", node.port, "repl", PASSWORD, 1000, *words, log=f"{node}-readers.log",
-                              stdin=subprocess.PIPE)
+        readers = world.start(
+            built(READER),
+            "hold",
+            node.port,
+            "repl",
+            PASSWORD,
+            1000,
+            *words,
+            log=f"{node}-readers.log",
+            stdin=subprocess.PIPE,
+        )
         wait_until(lambda: "held" in readers.output, 300)
         time.sleep(3)
         assert sum(replica["state"] == "connected" for replica in node.status()["replicas"]) >= 1000
-        print("a replica that waits", *words, f"{(footprint.own_memory(node.process.pid) - before) / 1000 / 1024:.0f} KiB")
+        print(
+            "a replica that waits", *words, f"{(footprint.own_memory(node.process.pid) - before) / 1000 / 1024:.0f} KiB"
+        )
         readers.kill_group()
     cluster.wait_protected()

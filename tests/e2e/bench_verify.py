@@ -2,6 +2,7 @@
 
 Both servers and all nodes share this machine, so the work on the replica slows the source down too.
 """
+
 import os
 import time
 
@@ -19,15 +20,19 @@ pytestmark = [pytest.mark.background, pytest.mark.alone, pytest.mark.timeout(360
 
 def load_everywhere(servers, rows):
     """Makes a table like sysbench's. Each server computes the rows itself, which is faster than replication."""
-    servers[0].sql("CREATE TABLE hf_load.big (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL);"
-                   "CREATE TABLE hf_load.numbers (n INT PRIMARY KEY); INSERT INTO hf_load.numbers VALUES "
-                   + ", ".join(f"({n})" for n in range(100000)))
+    servers[0].sql(
+        "CREATE TABLE hf_load.big (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL);"
+        "CREATE TABLE hf_load.numbers (n INT PRIMARY KEY); INSERT INTO hf_load.numbers VALUES "
+        + ", ".join(f"({n})" for n in range(100000))
+    )
 
     def load(server):
         if server is not servers[0]:
             server.catch_up(servers[0])
         for first in range(0, rows, 100000):
-            server.locally(f"USE hf_load; INSERT INTO big SELECT {first} + n, n, RPAD('', 120, CRC32({first} + n)), RPAD('', 60, n) FROM numbers")
+            server.locally(
+                f"USE hf_load; INSERT INTO big SELECT {first} + n, n, RPAD('', 120, CRC32({first} + n)), RPAD('', 60, n) FROM numbers"
+            )
         server.locally("ANALYZE TABLE hf_load.big")
 
     for loading in [server.world.background(load, server) for server in servers]:
@@ -45,9 +50,17 @@ def test_speed_memory_and_cost(world):
     load_everywhere([source, replica], ROWS)
     size = source.value("SELECT DATA_LENGTH FROM information_schema.TABLES WHERE TABLE_NAME = 'big'")
     verify = cluster.any().command("verify", replica.address, "--table", "hf_load.big", "--db-user", "checker")
-    rivals = {"holdfast verify": [*verify, "--rate", "100"],
-              "pt-table-checksum": ["pt-table-checksum", "--tables=hf_load.big", "--recursion-method=none", "--no-version-check",
-                                    "--no-check-binlog-format", f"S={source.socket},u=checker,p={PASSWORD}"]}
+    rivals = {
+        "holdfast verify": [*verify, "--rate", "100"],
+        "pt-table-checksum": [
+            "pt-table-checksum",
+            "--tables=hf_load.big",
+            "--recursion-method=none",
+            "--no-version-check",
+            "--no-check-binlog-format",
+            f"S={source.socket},u=checker,p={PASSWORD}",
+        ],
+    }
     results = Results()
     for name in turns(rivals):
         began = now()
@@ -78,8 +91,14 @@ def test_a_killed_source_with_a_large_hot_table_is_a_candidate_again(world):
     topology.set("verify_rate=5")
 
     def update(pause):
-        return [Repeating(topology.source, f"UPDATE big SET k = k + 1 WHERE id = ({{n}} * 7919 + {n} * 600000) MOD 5000000", *pause)
-                for n in range(8)]
+        return [
+            Repeating(
+                topology.source,
+                f"UPDATE big SET k = k + 1 WHERE id = ({{n}} * 7919 + {n} * 600000) MOD 5000000",
+                *pause,
+            )
+            for n in range(8)
+        ]
 
     for _ in range(ROUNDS):
         topology.wait_whole()

@@ -1,4 +1,5 @@
 """Connects the harness to pytest: tiers, the fixture `world`, and the report of a failed test."""
+
 import contextlib
 import fcntl
 import os
@@ -21,8 +22,12 @@ NOT_LEAN = ("failover", "gate", "source")
 
 
 def pytest_addoption(parser):
-    parser.addoption("--tier", choices=TIERS, default="soak",
-                     help="run only the tests of this tier and of the smaller ones (default: all tests)")
+    parser.addoption(
+        "--tier",
+        choices=TIERS,
+        default="soak",
+        help="run only the tests of this tier and of the smaller ones (default: all tests)",
+    )
     parser.addoption("--shard", default="1/1", metavar="K/N", help="run only the Kth of N equal parts of those tests")
 
 
@@ -40,8 +45,7 @@ def pytest_sessionstart():
 
 
 def tier_of(item):
-    return max((TIERS.index(m.name) for m in item.iter_markers() if m.name in TIERS),
-               default=TIERS.index("default"))
+    return max((TIERS.index(m.name) for m in item.iter_markers() if m.name in TIERS), default=TIERS.index("default"))
 
 
 def flavour_of(item):
@@ -55,7 +59,7 @@ def runs_alone(item):
 def pytest_collection_modifyitems(config, items):
     wanted = TIERS.index(config.getoption("tier"))
     shard, shards = map(int, config.getoption("shard").split("/"))
-    chosen = [item for item in items if tier_of(item) <= wanted and OWN in ("", flavour_of(item))][shard - 1::shards]
+    chosen = [item for item in items if tier_of(item) <= wanted and OWN in ("", flavour_of(item))][shard - 1 :: shards]
     config.hook.pytest_deselected(items=list(set(items) - set(chosen)))
     items[:] = chosen
     items.sort(key=runs_alone)
@@ -63,6 +67,7 @@ def pytest_collection_modifyitems(config, items):
 
 def processor_is_free():
     """Was an eighth of the processor time unused during the last moment? Work with a low priority does not count."""
+
     def ticks():
         with open("/proc/stat") as stat:
             user, nice, system, idle, iowait, *rest = map(int, stat.readline().split()[1:9])
@@ -90,8 +95,10 @@ def pytest_runtest_protocol(item):
     left. While times have limits, no test runs beside one that is marked `alone`.
     """
     with contextlib.ExitStack() as files:
-        queue, machine, *cores = (files.enter_context(open(f"{os.environ['HOLDFAST_LOCKS']}/{name}", "w"))
-                                  for name in ("queue", "machine", *os.sched_getaffinity(0)))
+        queue, machine, *cores = (
+            files.enter_context(open(f"{os.environ['HOLDFAST_LOCKS']}/{name}", "w"))
+            for name in ("queue", "machine", *os.sched_getaffinity(0))
+        )
         fcntl.flock(queue, fcntl.LOCK_EX)  # without it, shared locks could overtake for ever
         while not takes_a_core(cores) and not processor_is_free():
             pass
@@ -102,8 +109,12 @@ def pytest_runtest_protocol(item):
 
 def new_world(item):
     marked = item.get_closest_marker
-    return World(flavour_of(item), quiet=not marked("background"),
-                 on_disk=bool(marked("on_disk")) or runs_alone(item), lean=item.path.parent.name not in NOT_LEAN)
+    return World(
+        flavour_of(item),
+        quiet=not marked("background"),
+        on_disk=bool(marked("on_disk")) or runs_alone(item),
+        lean=item.path.parent.name not in NOT_LEAN,
+    )
 
 
 @pytest.fixture
@@ -182,5 +193,6 @@ def pytest_runtest_makereport(item, call):
     if report.failed and call.when != "teardown" and hasattr(item, "world"):
         item.world.keep = True
         report.sections += item.world.ends_of_logs()
-        report.sections.append(("logs", "\n".join(
-            item.world.faults() + [f"The logs and data of this test are in {item.world.dir}"])))
+        report.sections.append(
+            ("logs", "\n".join(item.world.faults() + [f"The logs and data of this test are in {item.world.dir}"]))
+        )

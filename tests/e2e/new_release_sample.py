@@ -1,7 +1,8 @@
 """Makes the samples of this version for test_releases.py. Run it once, for a release:
 
-    ../tools/pytest ../tests/e2e/new_release_sample.py
+../tools/pytest ../tests/e2e/new_release_sample.py
 """
+
 import itertools
 import os
 import shutil
@@ -53,7 +54,9 @@ def test_make_a_sample(world):
 
     # A node takes a snapshot after the change of a setting. What follows is only in the Raft log.
     cluster.holdfast("setting", "set", "failover_after=7")
-    wait_until(lambda: 'failover_after value="7"' in node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True).out)
+    wait_until(
+        lambda: 'failover_after value="7"' in node.holdfast("debug", node.dir / "data/raft/snapshot", quiet=True).out
+    )
     topology.source.sql("INSERT INTO shop.orders VALUES (6), (7), (8), (9)")
     uploads.wait_caught_up()
     node.sql(f"ALTER SERVER {delayed.port} SET priority = 7")
@@ -67,4 +70,6 @@ def test_make_a_sample(world):
     target = SOURCES / f"tests/samples/release-{version}/{world.flavour}.tar.xz"
     assert not target.exists(), "the samples of a release never change"
     target.parent.mkdir(exist_ok=True)
-    world.run("tar", "--owner=0", "--group=0", "--numeric-owner", "--sort=name", "-C", world.dir, "-cJf", target, "sample")
+    world.run(
+        "tar", "--owner=0", "--group=0", "--numeric-owner", "--sort=name", "-C", world.dir, "-cJf", target, "sample"
+    )

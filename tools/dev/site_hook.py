@@ -4,6 +4,7 @@ In Markdown, a prompt such as "node1#" or "mysql>" says where a command runs, an
 the site, the commands for each place get a block of their own, with the prompt as its caption. The theme gives a
 copy button only to a <code> element, so output is put into a plain <pre>.
 """
+
 import itertools
 import re
 
@@ -17,7 +18,7 @@ def split_lines(block):
         found = PROMPT.match(line)
         if not continues:
             prompt = found and found[1]
-            line = line[found.end():] if found else line
+            line = line[found.end() :] if found else line
         continues = prompt and line.endswith("\\")
         yield prompt, line
 

@@ -1,12 +1,25 @@
 """Whatever happens to the uploader, the members and the storage: nothing is missing or overwritten."""
+
 import os
 import re
 import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, SickDisk, Uploads, flavours, holds_for, limit, need_program, now, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    SickDisk,
+    Uploads,
+    flavours,
+    holds_for,
+    limit,
+    need_program,
+    now,
+    wait_for,
+    wait_until,
+)
 
 
 def archiving(world, size=3):
@@ -42,10 +55,14 @@ def test_the_uploader_is_killed_at_each_request(world):
 
     wanted = {*kinds("LIST", "pieces"), *kinds("DELETE", "pieces"), *kinds("GET", "notes")}
     for method in ("PROBE", "PUT", "GET"):
-        wanted |= {*kinds(method, "pieces"), *kinds(method, "segments"), *kinds(method, "segments", True),
-                   *kinds(method, "files")}
+        wanted |= {
+            *kinds(method, "pieces"),
+            *kinds(method, "segments"),
+            *kinds(method, "segments", True),
+            *kinds(method, "files"),
+        }
     for answered in (False, True):
-        s3.proxy.call(kill_once, answered=answered, times=10 ** 6)
+        s3.proxy.call(kill_once, answered=answered, times=10**6)
     with world.load(source, clients=1, pause=0.1):
         while not wanted <= killed:
             for _ in range(2):
@@ -123,7 +140,9 @@ def test_a_slow_uploader_keeps_its_rate_and_its_turn(world):
     cluster.holdfast("setting", "set", "archive_rate=100K")
     holds_for(uploads.uploader, 2)  # it has heard of the setting
     began, listings = now(), len(s3.proxy.seen("LIST"))
-    source.sql(f"CREATE TABLE hf_load.large (b LONGBLOB); INSERT INTO hf_load.large VALUES (x'{os.urandom(1500000).hex()}')")
+    source.sql(
+        f"CREATE TABLE hf_load.large (b LONGBLOB); INSERT INTO hf_load.large VALUES (x'{os.urandom(1500000).hex()}')"
+    )
     while uploads.show()["archive"]["lag_bytes"]:
         holds_for(lambda: uploads.uploader() is node, 1)
     assert now() - began > 12 and len(s3.proxy.seen("LIST")) == listings
@@ -135,9 +154,14 @@ def test_a_service_that_fails_in_every_way(world):
     s3, cluster, source, uploads = archiving(world)
     proxy = s3.proxy
     with world.load(source, clients=2, pause=0.05):
-        for trouble in (lambda: proxy.lose_answer("PUT", times=7), lambda: proxy.lose_answer("DELETE", times=7),
-                        lambda: proxy.cut(times=20), lambda: proxy.fail(times=20), lambda: proxy.truncate("GET", times=7),
-                        lambda: proxy.wrong_bytes("GET", times=7)):
+        for trouble in (
+            lambda: proxy.lose_answer("PUT", times=7),
+            lambda: proxy.lose_answer("DELETE", times=7),
+            lambda: proxy.cut(times=20),
+            lambda: proxy.fail(times=20),
+            lambda: proxy.truncate("GET", times=7),
+            lambda: proxy.wrong_bytes("GET", times=7),
+        ):
             proxy.ignore_header("If-None-Match")
             rule = trouble()
             while rule.hits < rule.times:
@@ -184,8 +208,10 @@ def test_a_full_archive_disk_stops_no_commit(world):
 def test_rotten_bytes_are_left_to_another_member(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster, options=["--binlog-checksum=NONE"])  # only the cluster's sum can tell
-    source.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'closed file'); FLUSH BINARY LOGS;"
-               "INSERT INTO hf_load.commits VALUES (2, 0, 'open file')")
+    source.sql(
+        "INSERT INTO hf_load.commits VALUES (1, 0, 'closed file'); FLUSH BINARY LOGS;"
+        "INSERT INTO hf_load.commits VALUES (2, 0, 'open file')"
+    )
     leader, rotten = cluster.leader(), cluster.followers()
     for node in cluster:
         node.wait_files_equal(source)
@@ -201,8 +227,12 @@ def test_rotten_bytes_are_left_to_another_member(world):
     uploads = Uploads(world, cluster, s3).set()
     uploads.check(leader)
     assert uploads.uploader() is leader
-    wait_for(lambda: sorted(problem["subject"] for problem in leader.status()["problems"]
-                            if problem["kind"] == "damaged_file"), sorted(f"node {node.id}" for node in rotten))
+    wait_for(
+        lambda: sorted(
+            problem["subject"] for problem in leader.status()["problems"] if problem["kind"] == "damaged_file"
+        ),
+        sorted(f"node {node.id}" for node in rotten),
+    )
     stored = world.dir / "index.zst"
     stored.write_bytes(s3.read(*s3.keys("/index")))
     need_program("zstd")

@@ -1,4 +1,5 @@
 """`holdfast archive list`, `verify` and `fetch`, without a node. Most archives here are made up (archive_call.c)."""
+
 import json
 import os
 import shutil
@@ -25,25 +26,45 @@ class Offline:
 
     def call(self, *words, outcome="OK"):
         url = self.s3.direct_url if self.s3 else self.url
-        said = self.world.run(built("tests/e2e/archive_call"), url, *words, timeout=3000,
-                              env={**self.env, "KEY_FILE": str(self.key or "")}).out
+        said = self.world.run(
+            built("tests/e2e/archive_call"),
+            url,
+            *words,
+            timeout=3000,
+            env={**self.env, "KEY_FILE": str(self.key or "")},
+        ).out
         assert said.split()[0] == outcome
 
     def argv(self, command, *words):
-        return [built("holdfast"), "archive", command, self.url, *words, *(["--key-file", self.key] if self.key else [])]
+        return [
+            built("holdfast"),
+            "archive",
+            command,
+            self.url,
+            *words,
+            *(["--key-file", self.key] if self.key else []),
+        ]
 
     def json(self, *words, status=0):
         __tracebackhide__ = True
-        result = self.world.run(*self.argv(*words), "--format", "json", env=self.env, check=False, quiet=True, timeout=900)
+        result = self.world.run(
+            *self.argv(*words), "--format", "json", env=self.env, check=False, quiet=True, timeout=900
+        )
         assert result.status == status, result.text[:4000]
         return json.loads(result.out)
 
     def damages(self):
         """Returns what verify finds, as (kind, object or else file)."""
-        return [(damage["kind"], damage["object"] or damage["file"]) for damage in self.json("verify", status=1)["damages"]]
+        return [
+            (damage["kind"], damage["object"] or damage["file"]) for damage in self.json("verify", status=1)["damages"]
+        ]
 
     def keys(self, *parts):
-        keys = self.s3.keys() if self.s3 else (str(path.relative_to(self.dir)) for path in self.dir.rglob("*") if path.is_file())
+        keys = (
+            self.s3.keys()
+            if self.s3
+            else (str(path.relative_to(self.dir)) for path in self.dir.rglob("*") if path.is_file())
+        )
         return sorted(key for key in keys if all(part in key for part in parts))
 
     def read(self, key):
@@ -58,11 +79,13 @@ class Offline:
 
 
 def made_bytes(number, size):
-    return "".join(f"{number} {line} {line * 2654435761 % 2**32:<100}\n" for line in range(size // 100 + 1)).encode()[:size]
+    return "".join(f"{number} {line} {line * 2654435761 % 2**32:<100}\n" for line in range(size // 100 + 1)).encode()[
+        :size
+    ]
 
 
 def flipped(data, at):
-    return data[:at] + bytes([data[at] ^ 4]) + data[at + 1:]
+    return data[:at] + bytes([data[at] ^ 4]) + data[at + 1 :]
 
 
 @pytest.mark.parametrize("in_s3, encrypted", [(False, False), pytest.param(True, True, marks=pytest.mark.full)])
@@ -102,7 +125,10 @@ def test_verify_finds_each_planted_damage(world, in_s3, encrypted):
     assert found({one: sound[other], other: sound[one]}) == [("corrupt", one), ("corrupt", other)]
     segment, _, index = archive.keys("/segments/", "bin.000002")
     assert found({segment: None, index: b"x", third: sound[first]}) == [
-        ("missing", segment), ("corrupt", index), ("corrupt", third)]
+        ("missing", segment),
+        ("corrupt", index),
+        ("corrupt", third),
+    ]
 
 
 def test_list_shows_each_range_and_fetch_never_overwrites(world):
@@ -113,10 +139,15 @@ def test_list_shows_each_range_and_fetch_never_overwrites(world):
     archive.call("piece", 5, 1000, 3000)
     listed = archive.json("list")
     assert [(file["file"][-1], file["state"], file["size"]) for file in listed["files"]] == [
-        ("1", "closed", 5000), ("2", "closed", 5000), ("4", "closed", 5000), ("5", "open", 3000)]
+        ("1", "closed", 5000),
+        ("2", "closed", 5000),
+        ("4", "closed", 5000),
+        ("5", "open", 3000),
+    ]
     assert [(r["first_time"], r["last_time"], r["gtids_before"], r["gtids_after"]) for r in listed["ranges"]] == [
         ("2023-11-14T22:15:00Z", "2023-11-14T22:18:19Z", "", "0-1-20"),
-        ("2023-11-14T22:20:00Z", "2023-11-14T22:23:19Z", "0-1-30", "0-1-50")]
+        ("2023-11-14T22:20:00Z", "2023-11-14T22:23:19Z", "0-1-30", "0-1-50"),
+    ]
     text = world.run(*archive.argv("list")).out
     assert text.count("recoverable:") == 2 and "0-1-21 to 0-1-30" in text
 
@@ -124,7 +155,11 @@ def test_list_shows_each_range_and_fetch_never_overwrites(world):
     assert (to / "1/bin.000005").read_bytes() == made_bytes(5, 3000)
     (to / "1/bin.000001").write_bytes(flipped(made_bytes(1, 5000), 7))
     fetched = archive.json("fetch", "--to", to, status=1)
-    assert [(file["file"][-1], file["was_there"]) for file in fetched["files"]] == [("2", True), ("4", False), ("5", True)]
+    assert [(file["file"][-1], file["was_there"]) for file in fetched["files"]] == [
+        ("2", True),
+        ("4", False),
+        ("5", True),
+    ]
     assert [damage["kind"] for damage in fetched["damages"]] == ["refused", "gap"]
     assert (to / "1/bin.000001").read_bytes() == flipped(made_bytes(1, 5000), 7)
     archive.json("fetch", "bin.000003", "--to", to, status=1)
@@ -292,8 +327,16 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
         (archive.dir / key).write_bytes(s3.read(key))
     [folder] = archive.dir.iterdir()
     recipe = "\n".join(line for _, line in printed("archive-format.md", "## Extract files with standard tools"))
-    output = world.run("bash", "-e", "-o", "pipefail", "-c", f"cd {folder}\n{recipe}", quiet=True,
-                       env={"PATH": f"{first.bin}:{os.environ['PATH']}"}).out
+    output = world.run(
+        "bash",
+        "-e",
+        "-o",
+        "pipefail",
+        "-c",
+        f"cd {folder}\n{recipe}",
+        quiet=True,
+        env={"PATH": f"{first.bin}:{os.environ['PATH']}"},
+    ).out
     assert "previous: 1/mysql-bin.000001" in output and "blobs" in output
     for file in cluster.leader().binlogs()[1:]:
         assert (folder / file.name).read_bytes() == file.read_bytes()
@@ -320,5 +363,9 @@ def test_a_real_archive_is_enough_without_the_cluster(world, topology):
     for key in archive.keys("/000001/", "bin.000003"):
         s3.delete(key)
     assert archive.damages() == [
-        ("corrupt", segment), ("corrupt", other), ("missing", index), ("gap", fetched[3]["file"])]
+        ("corrupt", segment),
+        ("corrupt", other),
+        ("missing", index),
+        ("gap", fetched[3]["file"]),
+    ]
     world.run(*archive.argv("verify"), env=s3.env, check=False)

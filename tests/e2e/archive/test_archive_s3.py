@@ -1,4 +1,5 @@
 """tools/backup/archive against a real S3 service, through a proxy that makes trouble. The files are made up."""
+
 import json
 import re
 import ssl
@@ -30,7 +31,11 @@ def call(s3, *words, url=None, **env):
 def test_a_segment_takes_one_request_and_a_frame_two_small_ones(s3):
     assert call(s3, "files", 1, 1, 9 * MIB) == "OK"
     assert [request.key.rsplit("/")[-1] for request in s3.proxy.seen("PUT")] == [
-        "0000000000000-0000008388608.zst", "0000008388608-0000009437184.zst", "index", "0000000001-bin.000001.zst"]
+        "0000000000000-0000008388608.zst",
+        "0000008388608-0000009437184.zst",
+        "index",
+        "0000000001-bin.000001.zst",
+    ]
     assert not s3.proxy.seen("LIST")
 
     assert call(s3, "frames", 1, 9 * MIB, 0, 8 * MIB) == "OK"
@@ -186,7 +191,9 @@ def test_the_printed_permissions_are_enough_and_all_needed(world, s3):
         return {call(s3, *words, CREDENTIALS_FILE=credentials) for words in (("piece", 1, 0, 9), ("close", 1, 5000))}
 
     assert all_calls(account()) == {"OK"}
-    world.run(built("holdfast"), "archive", "verify", s3.url, "--credentials-file", account("s3:PutObject", "s3:DeleteObject"))
+    world.run(
+        built("holdfast"), "archive", "verify", s3.url, "--credentials-file", account("s3:PutObject", "s3:DeleteObject")
+    )
     for action in re.findall(r'"(s3:\w+)"', policy):
         for key in s3.keys():
             s3.delete(key)

@@ -1,4 +1,5 @@
 """What the archive costs the commits, and how fast it takes many small files. Run these on a quiet machine."""
+
 import os
 import statistics
 
@@ -39,8 +40,10 @@ def test_commits_are_almost_as_fast_with_an_archive(world):
         if archives:
             uploads.set(interval="DEFAULT").wait_caught_up()
             before = uploads.position()
-        for client in [world.background(source.sql, "CALL hf_load.commit_for_a_while()", timeout=SECONDS + 60)
-                       for _ in range(CLIENTS)]:
+        for client in [
+            world.background(source.sql, "CALL hf_load.commit_for_a_while()", timeout=SECONDS + 60)
+            for _ in range(CLIENTS)
+        ]:
             client.result()
         if archives:
             assert uploads.position() != before and uploads.show()["archive"]["lag_seconds"] <= 15

@@ -1,4 +1,5 @@
 """holdfast archive set, the uploads that follow, and their expiry. test_archive_faults.py makes trouble for them."""
+
 import calendar
 import json
 import re
@@ -47,8 +48,11 @@ def test_the_archive_follows_the_log_and_rests_with_it(world):
     s3.proxy.requests.clear()
 
     # One transaction crosses two segments, which are written although the file stays open.
-    source.sql("CREATE TABLE hf_load.large (b LONGBLOB); BEGIN;" +
-               "INSERT INTO hf_load.large VALUES (REPEAT('x', 1000000));" * 18 + "COMMIT")
+    source.sql(
+        "CREATE TABLE hf_load.large (b LONGBLOB); BEGIN;"
+        + "INSERT INTO hf_load.large VALUES (REPEAT('x', 1000000));" * 18
+        + "COMMIT"
+    )
     with world.load(source):
         for _ in range(3):
             uploads.wait_progress()
@@ -72,9 +76,13 @@ def test_the_archive_follows_the_log_and_rests_with_it(world):
 
     wait_until(rests)  # the audit record of the search above reaches the Raft log a few seconds late
 
-    shown = [cluster.log_text(), cluster.holdfast("archive", "show").text, str(cluster.any().variables()),
-             *(Path(f"/proc/{uploads.program(node).pid}/cmdline").read_text() for node in cluster),
-             *(path.read_text(errors="replace") for path in cluster[1].dir.glob("data/raft/*"))]
+    shown = [
+        cluster.log_text(),
+        cluster.holdfast("archive", "show").text,
+        str(cluster.any().variables()),
+        *(Path(f"/proc/{uploads.program(node).pid}/cmdline").read_text() for node in cluster),
+        *(path.read_text(errors="replace") for path in cluster[1].dir.glob("data/raft/*")),
+    ]
     assert not [secret for secret in [*s3.secrets, key.read_text()] for text in shown if secret in text]
 
 
@@ -130,7 +138,9 @@ def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
         return result.text
 
     refused("archive_error: node 1", f"file://{own}")
-    assert "node 1" not in refused("archive_error: node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials")
+    assert "node 1" not in refused(
+        "archive_error: node 2: .*own/credentials", s3.url, "--credentials-file", own / "credentials"
+    )
     refused("key_mismatch", s3.url, *s3.options, "--key-file", own / "key")
     assert "s3cret" not in refused("usage", "s3://user:s3cret@bucket/prefix")
     refused("usage", s3.url, "--credentials-file", "credentials")
@@ -154,8 +164,12 @@ def test_set_names_the_member_and_the_cause_and_changes_nothing(world):
     (cluster[2].dir / "own/credentials").unlink()
     cluster[2].stop()
     cluster[2].start()
-    wait_until(lambda: ("archive_unreachable", "node 2") in
-               [(problem["kind"], problem["subject"]) for problem in cluster.any().status()["problems"]])
+    wait_until(
+        lambda: (
+            ("archive_unreachable", "node 2")
+            in [(problem["kind"], problem["subject"]) for problem in cluster.any().status()["problems"]]
+        )
+    )
 
 
 @flavours(full=MARIADB)
@@ -178,7 +192,9 @@ def test_an_archive_that_is_set_again_keeps_its_files_and_its_key(world):
     cluster.refused("archive_error", "archive", "set", uploads.url)
     cluster.refused("key_mismatch", "archive", "set", f"file://{empty}")
     for dry_run in ([], ["--dry-run"]):
-        cluster.refused("archive_incomplete: 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run)
+        cluster.refused(
+            "archive_incomplete: 1/mysql-bin.000001", "archive", "set", f"file://{empty}", "--key-file", key, *dry_run
+        )
     assert uploads.show()["archive"]["url"] == uploads.url
 
     stale = cluster.leader().rows("REPORT ARCHIVE 0 9 'checking' ''")[0]["Epoch"]
@@ -235,7 +251,7 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
         return next(backup["needs_from"] for backup in cluster.json("backup", "list") if backup["id"] == name)
 
     def wait_oldest(name):
-        wait_for(uploads.files, files[files.index(name):])
+        wait_for(uploads.files, files[files.index(name) :])
         holds_for(lambda: uploads.show()["archive"]["oldest_file"] == name, 3)
         assert not s3.keys(".expired") and len(s3.keys("/index")) == len(files) - files.index(name) - 1
         assert uploads.show()["archive"]["first_recoverable"] == uploads.offline("list")["ranges"][0]["first_time"]
@@ -261,7 +277,9 @@ def test_nothing_expires_that_a_base_backup_or_a_replica_needs(world, topology):
     topology.set("replica_grace=3600")
     topology.third.catch_up(topology.source)
     topology.third.sql("STOP REPLICA")
-    wait_until(lambda: "gone" in [row["connection"]["state"] for row in cluster.json("server", "list") if row["connection"]])
+    wait_until(
+        lambda: "gone" in [row["connection"]["state"] for row in cluster.json("server", "list") if row["connection"]]
+    )
     needed = files[-1]
     add_files(topology.source, 2)
     commit(topology.source)
@@ -334,15 +352,27 @@ def test_many_small_files_need_few_log_entries(world):
 def test_the_commands_of_the_page_work(world):
     s3, cluster = world.s3(), world.cluster()
     source = world.protected_source(cluster)
-    reader = Reader(cluster[1], {"s3://backups/binlog": f"'{s3.url}'", "/etc/holdfast/s3": s3.credentials,
-                                 "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120": source.gtids(), "/srv/binlog": "fetched"})
-    reader.follow(printed("backups.md", "## Archive the binlog", "### Expiry", "### Check the archive",
-                          "### Keep less on the nodes"))
+    reader = Reader(
+        cluster[1],
+        {
+            "s3://backups/binlog": f"'{s3.url}'",
+            "/etc/holdfast/s3": s3.credentials,
+            "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-120": source.gtids(),
+            "/srv/binlog": "fetched",
+        },
+    )
+    reader.follow(
+        printed(
+            "backups.md", "## Archive the binlog", "### Expiry", "### Check the archive", "### Keep less on the nodes"
+        )
+    )
     uploads = Uploads(world, cluster, s3)
     uploads.check()
     assert [backup["state"] for backup in cluster.json("backup", "list")] == ["external"]
 
-    world.env.update((name.upper(), value) for name, value in re.findall(r"(aws_\w+) *= *(\S+)", s3.credentials.read_text()))
+    world.env.update(
+        (name.upper(), value) for name, value in re.findall(r"(aws_\w+) *= *(\S+)", s3.credentials.read_text())
+    )
     reader.follow(printed("backups.md", "#### Read the archive without the cluster"))
     assert list(world.dir.glob("fetched/*/mysql-bin.000001"))
 
@@ -498,6 +528,9 @@ def test_the_newest_transactions_do_not_wait_for_a_long_expiry(world):
     with world.load(source, clients=1, pause=0.1):
         cluster.holdfast("setting", "set", "archive_expire=1")
         wait_for(lambda: len(s3.keys("/files/")), 0)
-    story = "".join({"PUT": "p", "DELETE": "d"}.get(request.method, "") for request in s3.proxy.requests
-                    if ("/pieces/" in request.key) == (request.method == "PUT"))
+    story = "".join(
+        {"PUT": "p", "DELETE": "d"}.get(request.method, "")
+        for request in s3.proxy.requests
+        if ("/pieces/" in request.key) == (request.method == "PUT")
+    )
     assert story.count("d") >= 75 and "d" * 50 not in story

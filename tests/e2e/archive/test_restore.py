@@ -1,4 +1,5 @@
 """`holdfast restore` with the nodes of a cluster: each kind of backup, each refusal, and each interruption."""
+
 import json
 import re
 import signal
@@ -6,8 +7,22 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, NEWEST, SqlError, Uploads, check_refusal, flavours, holds_for,
-                     printed, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    BUILD,
+    MARIADB,
+    MYSQL,
+    NEWEST,
+    SqlError,
+    Uploads,
+    check_refusal,
+    flavours,
+    holds_for,
+    printed,
+    wait_for,
+    wait_until,
+)
 from harness.probe import probed_source, wait_proofs
 from harness.spare import Held, Shop, Spare, orders, utc
 
@@ -35,8 +50,10 @@ def test_a_dump_is_brought_to_a_gtid_and_then_to_a_second(world):
     settings = spare.settings()
 
     # the commands at the top of the page, as they are printed
-    dry_run, real = [line.replace("14:03:10", utc(second)).replace("--db-user ops", "").split()[3:]
-                     for _, line in printed("recovery.md", "holdfast restore db4 --until")]
+    dry_run, real = [
+        line.replace("14:03:10", utc(second)).replace("--db-user ops", "").split()[3:]
+        for _, line in printed("recovery.md", "holdfast restore db4 --until")
+    ]
     shown = spare.restore(*dry_run).out.split("---- recovery target")
     assert "DROP TABLE" in shown[1] and "DROP TABLE" not in shown[0] and fifth not in shown[1]
     assert orders(spare) == 2
@@ -79,7 +96,11 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     cluster.holdfast("replica", "remove", replica.address)
 
     # the copy of a replica has its channel
-    of_replica = shop.spare("of_replica", copy_of=replica, options=["--skip-slave-start" if source.has_old_words else "--skip-replica-start"])
+    of_replica = shop.spare(
+        "of_replica",
+        copy_of=replica,
+        options=["--skip-slave-start" if source.has_old_words else "--skip-replica-start"],
+    )
     # the copy of the source waits for ACKs, and on MariaDB has its position only in its binlog
     of_source = shop.spare("of_source", copy_of=source, options=source.options[1:])
     cluster.wait_protected()
@@ -103,8 +124,18 @@ def test_copies_of_the_source_and_of_a_replica_are_restored_and_servers_in_use_a
     of_source.restore(*point)
     assert (orders(of_source), of_source.settings()) == (6, settings)
 
-    world.start(source.bin / "mysqlbinlog", "--no-defaults", "-u", "root", "-S", of_source.server.socket,
-                "--read-from-remote-server", "--stop-never", of_source.server.binlogs()[-1].name, log="reader.log")
+    world.start(
+        source.bin / "mysqlbinlog",
+        "--no-defaults",
+        "-u",
+        "root",
+        "-S",
+        of_source.server.socket,
+        "--read-from-remote-server",
+        "--stop-never",
+        of_source.server.binlogs()[-1].name,
+        log="reader.log",
+    )
     wait_until(lambda: "Binlog Dump" in str(of_source.server.sql("SHOW PROCESSLIST")))
     of_source.refused("has_replicas", *point)
 
@@ -122,8 +153,10 @@ def test_a_server_that_would_leave_out_changes_is_refused(world):
     server = spare.server
     point = ["--until-gtid", shop.order(2)]
     skip = "slave" if server.has_old_words else "replica"
-    for option, reason in [(f"--{skip}-skip-errors=1062", "skips_changes: skip_errors"),
-                           ("--replicate-ignore-db=shop", "skips_changes|replication_filters")]:
+    for option, reason in [
+        (f"--{skip}-skip-errors=1062", "skips_changes: skip_errors"),
+        ("--replicate-ignore-db=shop", "skips_changes|replication_filters"),
+    ]:
         server.stop()
         server.start(option)
         spare.refused(reason, *point)
@@ -299,8 +332,10 @@ def test_a_restore_goes_on_with_another_node(world):
     spare.restore("--until-gtid", shop.order())
     shop.order(3)
     for _ in range(40):
-        shop.source.sql("INSERT INTO hf_load.commits WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400) "
-                        "SELECT UUID_SHORT() % 1000000000000, 0, REPEAT('x', 2000) FROM n")
+        shop.source.sql(
+            "INSERT INTO hf_load.commits WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400) "
+            "SELECT UUID_SHORT() % 1000000000000, 0, REPEAT('x', 2000) FROM n"
+        )
     point = ["--until-gtid", shop.order()]
     shop.order()
     spare.node = shop.cluster[3]
@@ -325,7 +360,9 @@ def test_a_restore_survives_a_status_whose_gtids_are_older_than_the_end_of_the_r
     held = Held(shop, spare, point)
     wait_until(lambda: spare.server.replica_status()["Replica_IO_Running"] == "No")
     stale = {**spare.server.rows("SHOW REPLICA STATUS")[0], "Retrieved_Gtid_Set": ""}
-    cells = ", ".join(f"CONVERT(X'{str(value).encode().hex()}' USING utf8mb4) AS {name}" for name, value in stale.items())
+    cells = ", ".join(
+        f"CONVERT(X'{str(value).encode().hex()}' USING utf8mb4) AS {name}" for name, value in stale.items()
+    )
     cable.replace(f"SELECT {cells}", matching="SHOW REPLICA STATUS")
     later = cable.hold(2, matching="SHOW REPLICA STATUS")
     wait_until(lambda: later.statement)
@@ -417,7 +454,9 @@ def test_from_refuses_the_servers_of_the_cluster_too(world, protected):
     protected.heir.sql("STOP REPLICA")
     words = ["--from", uploads.url, "--db-user", "ops", "--yes"]
     cluster.refused("server_in_use", "restore", protected.heir.address, *words)
-    refusal = world.run(BUILD / "holdfast", "restore", protected.source.address, *words, "--format", "json", check=False)
+    refusal = world.run(
+        BUILD / "holdfast", "restore", protected.source.address, *words, "--format", "json", check=False
+    )
     check_refusal(refusal, "is_source")
 
 
@@ -428,8 +467,9 @@ def test_transactions_of_two_domains_are_applied_in_their_order(world):
     shop.source.sql("INSERT INTO shop.orders SELECT seq, 'new' FROM shop.seq_1_to_50000")
     spare.load_dump(shop.source)
     shop.source.sql("UPDATE shop.orders SET item = 'paid'")
-    point = shop.source.value("SET gtid_domain_id = 2; UPDATE shop.orders SET item = 'sent' WHERE id = 50000; "
-                              "SELECT @@last_gtid")
+    point = shop.source.value(
+        "SET gtid_domain_id = 2; UPDATE shop.orders SET item = 'sent' WHERE id = 50000; SELECT @@last_gtid"
+    )
     spare.restore("--until-gtid", point, "--workers", "4")
     assert spare.server.content() == shop.source.content()
     assert spare.server.value("SELECT @@slave_parallel_threads") == 4
@@ -488,8 +528,9 @@ def test_probes_do_not_shift_the_line_of_the_preview(world):
     source.sql("CREATE TABLE hf_load.t (id INT)")
     wait_proofs(cluster)
     mistake = source.value("DROP TABLE hf_load.t; SELECT @@last_gtid")
-    above, below = cluster.holdfast("restore", spare.address, "--before-gtid", mistake, "--dry-run",
-                                    "--db-user", "ops").out.split("---- recovery target")
+    above, below = cluster.holdfast(
+        "restore", spare.address, "--before-gtid", mistake, "--dry-run", "--db-user", "ops"
+    ).out.split("---- recovery target")
     assert "CREATE TABLE hf_load.t" in above and "DROP TABLE" in below
 
 

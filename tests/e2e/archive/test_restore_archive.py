@@ -2,6 +2,7 @@
 
 HOLDFAST_MOMENTS is the number of random moments, HOLDFAST_TRANSACTIONS the size of the comparison of speed.
 """
+
 import os
 import random
 import re
@@ -60,7 +61,9 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
 
     # The order is that of the last source. Only the server that committed a transaction has its true time.
     log = list(read_binlog(world, topology.source))  # first, because the probe keeps committing
-    times = {t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port}
+    times = {
+        t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port
+    }
     log = [t._replace(time=times[t.gtid]) for t in log]
     commits = {commit.id: commit for commit in world.ledger.commits()}
     candidates = [at for at, t in enumerate(log) if t.row and t.time < log[-1].time]
@@ -79,8 +82,11 @@ def test_the_server_equals_the_ledger_at_random_moments_also_after_all_nodes_are
         for number in range(int(os.environ.get("HOLDFAST_MOMENTS", 3))):
             at = rng.choice(candidates)
             later = next(n for n, t in enumerate(log) if t.time > log[at].time)
-            option, value, end = [("--until", utc(log[at].time), later), ("--until-gtid", log[at].gtid, at + 1),
-                                  ("--before-gtid", log[at].gtid, at)][number % 3]
+            option, value, end = [
+                ("--until", utc(log[at].time), later),
+                ("--until-gtid", log[at].gtid, at + 1),
+                ("--before-gtid", log[at].gtid, at),
+            ][number % 3]
             if spare and end < reached:
                 spare.server.kill()
                 shutil.rmtree(spare.server.dir / "data")
@@ -188,8 +194,11 @@ def test_no_other_program_can_take_the_ports_of_the_temporary_node(world):
     world.env["TMPDIR"], spare.node, ports = str(temporary), None, []
     restore = world.background(spare.restore, "--from", f"file://{archive}")
     while len(ports) < 2 and not restore.done():  # no pause: the node binds them within milliseconds
-        ports = [port for file in temporary.glob("*/holdfast.conf")
-                 for port in re.findall(r":(\d+)$", file.read_text(), re.M)]
+        ports = [
+            port
+            for file in temporary.glob("*/holdfast.conf")
+            for port in re.findall(r":(\d+)$", file.read_text(), re.M)
+        ]
     with socket.socket() as first, socket.socket() as second:
         for thief, port in zip((first, second), ports, strict=True):
             with pytest.raises(OSError, match="in use"):
@@ -210,7 +219,12 @@ def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
     source.sql(f"{relaxed}; CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(200))")
     with source.connect() as session:
         for first in range(1, count + 1, 1000):
-            session.sql("".join(f"INSERT INTO shop.orders VALUES ({n}, 'umbrella');" for n in range(first, min(first + 1000, count + 1))))
+            session.sql(
+                "".join(
+                    f"INSERT INTO shop.orders VALUES ({n}, 'umbrella');"
+                    for n in range(first, min(first + 1000, count + 1))
+                )
+            )
         last = last_gtid(source, session)
     cluster = world.cluster()
     cluster.follow(source, "start=oldest")
@@ -219,8 +233,15 @@ def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
     piped = Spare(world, cluster, "piped")
     piped.server.sql(relaxed)
     began = now()
-    world.run("bash", "-o", "pipefail", "-c", f"{source.bin}/mysqlbinlog --no-defaults {' '.join(map(str, source.binlogs()))} | "
-              f"{source.bin}/mysql --no-defaults -u root -S {piped.server.socket}", timeout=3000)
+    world.run(
+        "bash",
+        "-o",
+        "pipefail",
+        "-c",
+        f"{source.bin}/mysqlbinlog --no-defaults {' '.join(map(str, source.binlogs()))} | "
+        f"{source.bin}/mysql --no-defaults -u root -S {piped.server.socket}",
+        timeout=3000,
+    )
     by_pipe = now() - began
     assert orders(piped) == count
     piped.server.kill()
@@ -230,7 +251,9 @@ def test_a_restore_is_twice_as_fast_as_piping_mysqlbinlog(world):
     restored.restore("--until-gtid", last, timeout=3000)
     by_restore = now() - began
     assert orders(restored) == count
-    world.note(f"{count} transactions: mysqlbinlog | mysql {by_pipe:.1f} s, restore {by_restore:.1f} s, ratio {by_pipe / by_restore:.2f}")
+    world.note(
+        f"{count} transactions: mysqlbinlog | mysql {by_pipe:.1f} s, restore {by_restore:.1f} s, ratio {by_pipe / by_restore:.2f}"
+    )
     assert by_pipe / by_restore >= 2
 
 

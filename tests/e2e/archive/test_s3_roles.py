@@ -1,4 +1,5 @@
 """S3 without fixed keys. A stand-in for the three services of AWS hands out temporary credentials of MinIO."""
+
 import datetime
 import http.server
 import json
@@ -33,10 +34,15 @@ class Cloud:
         world.cleanup.callback(server.shutdown)
         url = f"http://127.0.0.1:{port}"
         self.instance = {"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": url}
-        self.container = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": url + "/agent",
-                          "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.token_file}
-        self.web = {"AWS_ENDPOINT_URL_STS": url + "/sts", "AWS_ROLE_ARN": ARN,
-                    "AWS_WEB_IDENTITY_TOKEN_FILE": self.token_file}
+        self.container = {
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI": url + "/agent",
+            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.token_file,
+        }
+        self.web = {
+            "AWS_ENDPOINT_URL_STS": url + "/sts",
+            "AWS_ROLE_ARN": ARN,
+            "AWS_WEB_IDENTITY_TOKEN_FILE": self.token_file,
+        }
 
     def answer(self, method, path, headers, form):
         self.asked.append(path)
@@ -45,8 +51,10 @@ class Cloud:
         token = self.token_file.read_text().strip()
         self.expires = time.time() + self.life
         expires = datetime.datetime.fromtimestamp(self.expires, datetime.UTC).isoformat()
-        fields = dict(zip(["AccessKeyId", "SecretAccessKey", "SessionToken" if form else "Token"], self.keys),
-                      Expiration=expires if path == "/agent" else expires[:19] + "Z")
+        fields = dict(
+            zip(["AccessKeyId", "SecretAccessKey", "SessionToken" if form else "Token"], self.keys),
+            Expiration=expires if path == "/agent" else expires[:19] + "Z",
+        )
         as_json = json.dumps(fields, indent=1, separators=(",", " : ")).replace("/", r"\/").replace(".", r"\u002e")
         if (method, path) == ("PUT", "/latest/api/token") and headers["X-aws-ec2-metadata-token-ttl-seconds"]:
             return 200, "session=="
@@ -54,8 +62,13 @@ class Cloud:
             return 200, {ROLES: "db-host", ROLES + "db-host": as_json}[path]
         if path == "/agent" and headers["Authorization"] == token:
             return 200, as_json
-        if form == dict(Action="AssumeRoleWithWebIdentity", Version="2011-06-15", RoleArn=ARN,
-                        RoleSessionName="holdfast", WebIdentityToken=token):
+        if form == dict(
+            Action="AssumeRoleWithWebIdentity",
+            Version="2011-06-15",
+            RoleArn=ARN,
+            RoleSessionName="holdfast",
+            WebIdentityToken=token,
+        ):
             return 200, "".join(f"<{name}>{value}</{name}>" for name, value in fields.items())
         return 401, ""
 
@@ -87,12 +100,14 @@ def cloud(world):
 def test_each_source_of_credentials_precedes_the_later_ones(world, cloud):
     wrong = world.file("wrong", "[default]\naws_access_key_id=unknown\naws_secret_access_key=unknown\n")
     env = {}
-    for more, asked in [(cloud.instance, ["/latest/api/token", ROLES, ROLES + "db-host"]),
-                        (cloud.container, ["/agent"]),
-                        (cloud.web, ["/sts"]),
-                        ({"AWS_SHARED_CREDENTIALS_FILE": cloud.s3.credentials}, []),
-                        ({"AWS_SHARED_CREDENTIALS_FILE": wrong, **cloud.s3.env}, []),
-                        ({"AWS_SECRET_ACCESS_KEY": "wrong", "CREDENTIALS_FILE": cloud.s3.credentials}, [])]:
+    for more, asked in [
+        (cloud.instance, ["/latest/api/token", ROLES, ROLES + "db-host"]),
+        (cloud.container, ["/agent"]),
+        (cloud.web, ["/sts"]),
+        ({"AWS_SHARED_CREDENTIALS_FILE": cloud.s3.credentials}, []),
+        ({"AWS_SHARED_CREDENTIALS_FILE": wrong, **cloud.s3.env}, []),
+        ({"AWS_SECRET_ACCESS_KEY": "wrong", "CREDENTIALS_FILE": cloud.s3.credentials}, []),
+    ]:
         env |= more
         assert (cloud.upload(env), cloud.asked) == ("OK", asked), cloud.s3.said
 
@@ -109,6 +124,7 @@ def test_credentials_are_renewed_early_and_kept_while_renewal_fails(cloud):
         def wait(_):
             change()
             time.sleep(max(0, cloud.expires - seconds_left - time.time()))
+
         cloud.s3.proxy.call(wait)
         cloud.s3.proxy.fail(times=1)
         cloud.planted.clear()
@@ -135,13 +151,17 @@ def test_credentials_are_renewed_early_and_kept_while_renewal_fails(cloud):
 
 @pytest.mark.full
 def test_hostile_answers_and_missing_services_are_reported(world, cloud):
-    injected = json.dumps(dict(AccessKeyId="a", SecretAccessKey="b", Token="c\r\nx:y", Expiration="2099-01-01T00:00:00Z"))
-    for path, answer, message in [("/latest/api/token", (200, "a\r\nx:y"), "invalid session token"),
-                                  ("/latest/api/token", (307, ""), "HTTP status 307"),
-                                  (ROLES, (404, ""), "cannot find the role"),
-                                  (ROLES, (200, "../../user-data"), "invalid role name"),
-                                  (ROLES + "db-host", (200, " " * 70000), "too large"),
-                                  (ROLES + "db-host", (200, injected.replace(r"\r\n", r"\u000a")), "invalid answer")]:
+    injected = json.dumps(
+        dict(AccessKeyId="a", SecretAccessKey="b", Token="c\r\nx:y", Expiration="2099-01-01T00:00:00Z")
+    )
+    for path, answer, message in [
+        ("/latest/api/token", (200, "a\r\nx:y"), "invalid session token"),
+        ("/latest/api/token", (307, ""), "HTTP status 307"),
+        (ROLES, (404, ""), "cannot find the role"),
+        (ROLES, (200, "../../user-data"), "invalid role name"),
+        (ROLES + "db-host", (200, " " * 70000), "too large"),
+        (ROLES + "db-host", (200, injected.replace(r"\r\n", r"\u000a")), "invalid answer"),
+    ]:
         cloud.planted = {path: answer}
         assert cloud.upload(cloud.instance) == "IO" and message in cloud.s3.said
         assert cloud.asked[-1] == path and not cloud.s3.proxy.requests

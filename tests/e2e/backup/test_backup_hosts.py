@@ -1,4 +1,5 @@
 """holdfast backup install: a host's account, its credentials and its timer, as docs/backups.md describes them."""
+
 import json
 import re
 import secrets
@@ -38,11 +39,16 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     replica = world.replica(cluster[2])
     key = ["--key-file", world.file("key", secrets.token_hex(32))]
     uploads = Uploads(world, cluster, s3, key).set()
-    policy = printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [', "### Credentials for the hosts").replace(
-        "/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}").replace(":::backups", f":::{BUCKET}").replace(
-        "SERVER", f"{replica.port:08x}")
+    policy = (
+        printed_file("backups.md", '{"Version": "2012-10-17", "Statement": [', "### Credentials for the hosts")
+        .replace("/binlog/FOLDER", f"/{PREFIX}/{uploads.show()['archive']['cluster']}")
+        .replace(":::backups", f":::{BUCKET}")
+        .replace("SERVER", f"{replica.port:08x}")
+    )
     limited = world.file("limited", "[default]\n" + s3.temporary_credentials(policy))
-    cluster.refused("archive_error: AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run")
+    cluster.refused(
+        "archive_error: AccessDenied", "archive", "set", s3.url, "--credentials-file", limited, *key, "--dry-run"
+    )
 
     *on_node, install = printed("backups.md", "## Schedule backups")
     token = re.search(r"backup install (\S+)", Reader(cluster[1]).follow(on_node))[1]
@@ -52,8 +58,12 @@ def test_hosts_need_no_options_and_cannot_delete(world):
     db2.holdfast("backup", "install", *words, "--server-config", host_config(replica), "--dry-run")
     assert not db2.dir.exists()
     for host, server in ((db1, source), (db2, replica)):
-        assert checked(host, "install", *words, "--server-config", host_config(server),
-                       "--staging-dir", world.dir)["account"] == f"backup_{server.port}"
+        assert (
+            checked(host, "install", *words, "--server-config", host_config(server), "--staging-dir", world.dir)[
+                "account"
+            ]
+            == f"backup_{server.port}"
+        )
     checked(spare, "install", *words, "--spare", "--staging-dir", world.dir)
     thief.refused("account_exists", "backup", "install", *words, "--server-config", host_config(replica))
     db2.refused("key_mismatch", "backup", "install", "--key-file", world.file("wrong", secrets.token_hex(32)))
@@ -99,9 +109,13 @@ def test_the_packaged_timer_backs_up_debians_mariadb(world, site):
     for unit in NODE_UNITS:
         machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
     machine.write("/etc/holdfast/key", secrets.token_hex(32), 0o600)
-    machine.write("/etc/systemd/system/holdfast-backup.timer.d/soon.conf",
-                  "[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n")
-    machine.run("sh", "-ec", "install -d -o holdfast /srv/archive; chown holdfast /etc/holdfast/key; systemctl daemon-reload")
+    machine.write(
+        "/etc/systemd/system/holdfast-backup.timer.d/soon.conf",
+        "[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n",
+    )
+    machine.run(
+        "sh", "-ec", "install -d -o holdfast /srv/archive; chown holdfast /etc/holdfast/key; systemctl daemon-reload"
+    )
     machine.run("systemctl", "restart", *NODE_UNITS)
     site.add_user("ops", "ALL ON *.*")
     wait_until(lambda: site.holdfast("setting", "set", "backup_from_source=on"), 60)
@@ -113,8 +127,10 @@ def test_the_packaged_timer_backs_up_debians_mariadb(world, site):
     machine.run("holdfast", "backup", "install", token, "--key-file", "/etc/holdfast/key")
     assert machine.property("holdfast-backup.timer", "UnitFileState") == "enabled"
     for name in ("account", "key"):
-        assert "Permission denied" in machine.run(
-            "runuser", "-u", "mysql", "cat", f"/etc/holdfast/backup.d/{name}", check=False).err
+        assert (
+            "Permission denied"
+            in machine.run("runuser", "-u", "mysql", "cat", f"/etc/holdfast/backup.d/{name}", check=False).err
+        )
     wait_until(lambda: " good " in machine.run("holdfast", "backup", "list", quiet=True).out, 120)
     machine.run("holdfast", "restore", "--into", "/srv/restored")
     assert machine.run("stat", "-c", "%U", "/srv/restored/shop").out == "mysql\n"

@@ -1,4 +1,5 @@
 """The cluster's records of backups. These tests send a host's statements, and run no backup tool."""
+
 import secrets
 import time
 
@@ -55,15 +56,22 @@ def test_a_node_checks_the_claim_of_a_host_and_deletes_the_parts_of_a_failed_bac
 def test_a_host_changes_only_its_own_backups(world):
     records = Records(world, 3)
     node = records.cluster.followers()[0]
-    node.sql(f"CREATE USER backup_7 IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION CLIENT, SERVER_BACKUP ON *.* TO backup_7")
+    node.sql(
+        f"CREATE USER backup_7 IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION CLIENT, SERVER_BACKUP ON *.* TO backup_7"
+    )
     own, other = records.start(7), records.start(8)
     with Session(host=node.host, port=node.port, user="backup_7", password=PASSWORD) as host:
         host.sql(f"ALTER BACKUP '{own}' RENEW")
         for statement in (
-                *(f"ALTER BACKUP '{other}' {step} SERVER 7" for step in ("RENEW", "FINISH", "FAIL")),
-                *(f"ALTER BACKUP '{own}' {step} EPOCH 1" for step in ("FOUND", "MISSING", "EXPIRE", "DELETED", "DELETE")),
-                f"ALTER BACKUP '{new_id()}' START SERVER 8", "ALTER SERVER 7 GATE OFF", "SHOW BINLOG EVENTS",
-                "SET GLOBAL holdfast_archive_expire = 1", "ALTER ARCHIVE OFF", "SHOW CREATE USER backup_7"):
+            *(f"ALTER BACKUP '{other}' {step} SERVER 7" for step in ("RENEW", "FINISH", "FAIL")),
+            *(f"ALTER BACKUP '{own}' {step} EPOCH 1" for step in ("FOUND", "MISSING", "EXPIRE", "DELETED", "DELETE")),
+            f"ALTER BACKUP '{new_id()}' START SERVER 8",
+            "ALTER SERVER 7 GATE OFF",
+            "SHOW BINLOG EVENTS",
+            "SET GLOBAL holdfast_archive_expire = 1",
+            "ALTER ARCHIVE OFF",
+            "SHOW CREATE USER backup_7",
+        ):
             with pytest.raises(SqlError, match="1227"):
                 host.sql(statement)
         with pytest.raises(SqlError, match="current time"):

@@ -1,4 +1,5 @@
 """Which backups and binlog files stay in the archive."""
+
 import shutil
 
 from harness import BOTH, MARIADB, Uploads, flavours, holds_for, wait_for, wait_until
@@ -33,12 +34,17 @@ class History:
 def test_backups_and_their_binlog_expire_unless_they_are_needed(world):
     history = History(world)
     node = history.cluster[1]
-    (used, used_file), (rehearsed, rehearsed_file), (newest, newest_file), (broken, _) = (history.backup() for _ in range(4))
+    (used, used_file), (rehearsed, rehearsed_file), (newest, newest_file), (broken, _) = (
+        history.backup() for _ in range(4)
+    )
     node.sql(f"ALTER BACKUP '{used}' USE READER 7; ALTER BACKUP '{rehearsed}' REHEARSED")
     (history.uploads.dir / history.uploads.keys(f"/backups/{broken}")[0]).unlink()
     node.holdfast("setting", "set", "archive_expire=1")
-    wait_for(lambda: history.listed("kept_for"),
-             {used: "in_use", rehearsed: "rehearsed", newest: "newest", broken: "archive_expire"}, 60)
+    wait_for(
+        lambda: history.listed("kept_for"),
+        {used: "in_use", rehearsed: "rehearsed", newest: "newest", broken: "archive_expire"},
+        60,
+    )
     assert history.listed("state")[broken] == "damaged"
     wait_for(history.oldest_file, used_file, 60)
     holds_for(lambda: history.oldest_file() == used_file, 3)

@@ -1,4 +1,5 @@
 """holdfast backup create: its position, its refusals, its locks, and what an interruption leaves."""
+
 import itertools
 import os
 import signal
@@ -8,8 +9,23 @@ from pathlib import Path
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, Uploads, check_refusal, flavours, limit, need, need_program,
-                     now, printed, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    SickDisk,
+    Uploads,
+    check_refusal,
+    flavours,
+    limit,
+    need,
+    need_program,
+    now,
+    printed,
+    wait_for,
+    wait_until,
+)
 from harness.backups import backup_words, create_backup
 from harness.programs import E2E
 from harness.restores import AS_ME, empty_server, into
@@ -90,7 +106,10 @@ def test_the_position_is_exact_with_parallel_appliers_and_ddl(world):
 
     with world.load(shop.source) as load:
         churning = world.background(churn)
-        backups = [create_backup(world, shop.cluster, server, "--wait", "60") for server in (shop.replica, shop.replica, shop.source)]
+        backups = [
+            create_backup(world, shop.cluster, server, "--wait", "60")
+            for server in (shop.replica, shop.replica, shop.source)
+        ]
     churning.result(60)
     shop.uploads.wait_caught_up()
     for n, backup in enumerate(backups):
@@ -120,12 +139,18 @@ def test_what_could_not_be_restored_is_refused_by_name(world):
 def test_encrypted_tables_are_refused_without_a_keyring(world):
     if world.flavour == MARIADB:
         keys = world.file("keys", f"1;{'a1' * 32}\n")
-        options = [f"--plugin-dir={need(f'plugins-{MARIADB}')}/root/usr/lib/mysql/plugin",
-                   "--plugin-load-add=file_key_management", f"--file-key-management-filename={keys}"]
+        options = [
+            f"--plugin-dir={need(f'plugins-{MARIADB}')}/root/usr/lib/mysql/plugin",
+            "--plugin-load-add=file_key_management",
+            f"--file-key-management-filename={keys}",
+        ]
     else:
         options = ["--early-plugin-load=keyring_file.so", "--keyring-file-data=./keyring"]
     shop = Shop(world, options=options)
-    shop.source.sql("CREATE TABLE hf_load.secret (id INT PRIMARY KEY) " + ("ENCRYPTED=YES" if shop.source.is_mariadb else "ENCRYPTION='Y'"))
+    shop.source.sql(
+        "CREATE TABLE hf_load.secret (id INT PRIMARY KEY) "
+        + ("ENCRYPTED=YES" if shop.source.is_mariadb else "ENCRYPTION='Y'")
+    )
     shop.refused(("fact_not_confirmed" if shop.source.is_mariadb else "needs_keyring") + ": hf_load/secret")
     if shop.source.is_mariadb:
         assert shop.create("--assume", "keyring-saved")["id"]
@@ -209,11 +234,17 @@ def test_a_frozen_backup_does_not_delay_a_failover(world, topology):
     Uploads(world, cluster).set()
     topology.set(f"backup_rate={1 << 20}")
     topology.load()
-    stuck = (f"{heir.bin}/mysql --no-defaults -uroot -S {heir.socket} "
-             "-e 'BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP(200)'; false")
+    stuck = (
+        f"{heir.bin}/mysql --no-defaults -uroot -S {heir.socket} "
+        "-e 'BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP(200)'; false"
+    )
     backup = start_backup(cluster, heir, *["--command", stuck] * heir.is_mariadb)
-    wait_until(lambda: heir.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for backup lock'")
-               or list(world.dir.glob("staging/*/data/ibdata1")))
+    wait_until(
+        lambda: (
+            heir.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for backup lock'")
+            or list(world.dir.glob("staging/*/data/ibdata1"))
+        )
+    )
     backup.pause()
     topology.source.kill()
     cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
@@ -303,8 +334,11 @@ def test_the_position_comes_from_the_log_of_a_configured_command(world):
     shop.replica.catch_up(shop.source)
     gtids, (file, offset) = shop.source.gtids(), shop.replica.position()
     logged = f"0-{shop.source.port}-1" if shop.source.is_mariadb else gtids.replace(",", ",\n")
-    log = world.file("tool.log", f"MySQL binlog position: filename '{file}', position '{offset}', GTID of the last change '{logged}'\n"
-                     + f"MySQL slave binlog position: gtid_slave_pos '{logged}'\n" * shop.source.is_mariadb)
+    log = world.file(
+        "tool.log",
+        f"MySQL binlog position: filename '{file}', position '{offset}', GTID of the last change '{logged}'\n"
+        + f"MySQL slave binlog position: gtid_slave_pos '{logged}'\n" * shop.source.is_mariadb,
+    )
     shop.refused("backup_position_unknown", "--command", "echo")
     shop.refused("program_failed", "--command", f"cat {log} >&2; echo data; false")
     assert shop.create("--command", f"cat {log} >&2; echo")["gtids"] == gtids
@@ -319,7 +353,11 @@ def test_a_clone_that_stalls_with_the_appliers_is_retried(world):
     with shop.replica.connect() as session:
         session.sql("BEGIN; SELECT * FROM hf_load.commits WHERE id = 1 FOR UPDATE")
         shop.source.sql("DELETE FROM hf_load.commits WHERE id = 1; INSERT INTO hf_load.commits VALUES (2, 2, '')")
-        wait_until(lambda: shop.replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding%'"))
+        wait_until(
+            lambda: shop.replica.sql(
+                "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for preceding%'"
+            )
+        )
         backup = start_backup(shop.cluster, shop.replica)
         wait_until(lambda: "retrying" in backup.output, 40)
     assert backup.wait(120) == 0
@@ -331,11 +369,15 @@ def test_the_binlog_is_replayed_with_the_time_zones_and_plugins_of_the_server(wo
     world.env["TZ"] = "EST5"
     shop = Shop(world, options=options)
     del world.env["TZ"]
-    shop.source.sql("CREATE TABLE hf_load.a (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);"
-                    "CREATE TABLE hf_load.b (at DATETIME PRIMARY KEY); INSERT INTO hf_load.b VALUES ('2026-05-02 03:00')")
+    shop.source.sql(
+        "CREATE TABLE hf_load.a (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);"
+        "CREATE TABLE hf_load.b (at DATETIME PRIMARY KEY); INSERT INTO hf_load.b VALUES ('2026-05-02 03:00')"
+    )
     backup = shop.create()["id"]
-    shop.source.sql("INSERT INTO hf_load.a (id, at) VALUES (1, '2026-05-02 03:00');"
-                    "SET time_zone = 'SYSTEM'; ALTER TABLE hf_load.b MODIFY at TIMESTAMP NOT NULL")
+    shop.source.sql(
+        "INSERT INTO hf_load.a (id, at) VALUES (1, '2026-05-02 03:00');"
+        "SET time_zone = 'SYSTEM'; ALTER TABLE hf_load.b MODIFY at TIMESTAMP NOT NULL"
+    )
     if world.flavour == "mysql-8.4":
         shop.source.sql("CREATE USER old IDENTIFIED WITH mysql_native_password BY 'x'")
     shop.replica.catch_up(shop.source)
@@ -384,7 +426,8 @@ def test_the_replay_accepts_and_computes_what_the_source_did(world):
         "USE hf_load; SET NAMES utf8mb4; CREATE TABLE a (t VARCHAR(9)) CHARSET utf8; INSERT INTO a VALUES ('😀');"
         "SET binlog_format = STATEMENT, sql_mode = '', innodb_strict_mode = OFF;"
         "INSERT INTO a WITH RECURSIVE c AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM c WHERE n < 3000) SELECT n FROM c;"
-        f"CREATE TABLE wide ({', '.join(f'c{n} CHAR(250)' for n in range(40))}) CHARSET latin1")
+        f"CREATE TABLE wide ({', '.join(f'c{n} CHAR(250)' for n in range(40))}) CHARSET latin1"
+    )
     shop.cluster[1].wait_files_equal(shop.source)
     assert restore(shop, backup, "restored").content() == shop.source.content()
 
@@ -392,7 +435,9 @@ def test_the_replay_accepts_and_computes_what_the_source_did(world):
 def upgrade(server, flavour, *options):
     server.stop()
     server.flavour, server.bin = flavour, need(flavour) / "bin"
-    server.command = server.world.run(E2E / "servers/server", flavour, server.dir, server.port, quiet=True).out.splitlines()
+    server.command = server.world.run(
+        E2E / "servers/server", flavour, server.dir, server.port, quiet=True
+    ).out.splitlines()
     server.command += server.world.server_options
     server.start(*options)
 
@@ -412,7 +457,11 @@ def test_only_a_backup_of_the_sources_version_is_restorable(world):
     shop.source.sql("CREATE TABLE hf_load.later (id INT PRIMARY KEY)")
     wait_for(lambda: cluster.json("status")["backups"], None)
     assert "restores" not in cluster.holdfast("status").out
-    assert [p["text"] for p in cluster.json("status")["problems"] if p["kind"] == "backup_overdue" and "upgraded" in p["text"]]
+    assert [
+        p["text"]
+        for p in cluster.json("status")["problems"]
+        if p["kind"] == "backup_overdue" and "upgraded" in p["text"]
+    ]
     shop.uploads.wait_caught_up()
     cluster.refused("fact_not_confirmed: inexact-ok", "backup", "verify", "--restore", *AS_ME, env=old_programs)
     cluster.holdfast("backup", "verify", "--restore", *AS_ME, "--assume", "inexact-ok", env=old_programs)
@@ -479,7 +528,13 @@ def test_clone_does_not_outlive_a_killed_command(world):
     shop = Shop(world)
     backup, _ = shop.start_slow_clone()
     backup.kill()
-    wait_for(lambda: shop.replica.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('holdfast_staging_', ID))"), [], 30)
+    wait_for(
+        lambda: shop.replica.sql(
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('holdfast_staging_', ID))"
+        ),
+        [],
+        30,
+    )
     shop.check_nothing_left()
 
 
@@ -487,9 +542,11 @@ def test_clone_does_not_outlive_a_killed_command(world):
 def test_a_schema_that_is_dropped_during_a_clone_can_be_created_again(world):
     """CLONE deletes the copies of the schema's tables, but leaves their directory."""
     shop = Shop(world)
-    shop.source.sql("CREATE DATABASE `hf-twice`; CREATE TABLE `hf-twice`.t (id INT PRIMARY KEY); CREATE DATABASE hf_empty; "
-                    "CREATE TABLE hf_load.large (id INT PRIMARY KEY, b LONGBLOB); "
-                    "INSERT INTO hf_load.large VALUES (1, REPEAT('x', 20000000)), (2, REPEAT('x', 20000000))")
+    shop.source.sql(
+        "CREATE DATABASE `hf-twice`; CREATE TABLE `hf-twice`.t (id INT PRIMARY KEY); CREATE DATABASE hf_empty; "
+        "CREATE TABLE hf_load.large (id INT PRIMARY KEY, b LONGBLOB); "
+        "INSERT INTO hf_load.large VALUES (1, REPEAT('x', 20000000)), (2, REPEAT('x', 20000000))"
+    )
     shop.cluster.holdfast("setting", "set", f"backup_rate={10 << 20}")
     backup = world.background(shop.create)
     wait_until(lambda: list(world.dir.glob("staging/*/data/hf@002dtwice/t.ibd")), limit(60))

@@ -1,4 +1,5 @@
 """What would prevent a backup is reported beforehand, and an expendable table can be excluded."""
+
 import re
 
 from backup.test_backup_hosts import BackupHost, checked
@@ -12,10 +13,12 @@ from status.test_json import differences, promised
 
 def create_wiki(source):
     """On MySQL, `searchindex` is as in MediaWiki. The trigger mixes both kinds of tables in one statement."""
-    source.sql("CREATE DATABASE wiki; USE wiki; CREATE TABLE page (id INT PRIMARY KEY, text TEXT);"
-               "CREATE TABLE searchindex (si_page INT PRIMARY KEY, si_title VARCHAR(255)"
-               + (") ENGINE=MEMORY;" if source.is_mariadb else ", FULLTEXT (si_title)) ENGINE=MyISAM;") +
-               "INSERT INTO page VALUES (1, 'one'); INSERT INTO searchindex VALUES (1, 'one'), (2, 'two')")
+    source.sql(
+        "CREATE DATABASE wiki; USE wiki; CREATE TABLE page (id INT PRIMARY KEY, text TEXT);"
+        "CREATE TABLE searchindex (si_page INT PRIMARY KEY, si_title VARCHAR(255)"
+        + (") ENGINE=MEMORY;" if source.is_mariadb else ", FULLTEXT (si_title)) ENGINE=MyISAM;")
+        + "INSERT INTO page VALUES (1, 'one'); INSERT INTO searchindex VALUES (1, 'one'), (2, 'two')"
+    )
 
 
 def exclude(cluster):
@@ -40,8 +43,17 @@ def test_install_and_check_report_every_obstacle(world, protected):
     host, hidden = BackupHost(world, "host"), replica.dir / "data/.cache"
     hidden.mkdir()
     world.env["PATH"] = tools_path(replica)
-    host.holdfast("backup", "install", token, "--server-config", host_config(replica), "--db-user", "ops",
-                  "--staging-dir", world.dir / "missing")
+    host.holdfast(
+        "backup",
+        "install",
+        token,
+        "--server-config",
+        host_config(replica),
+        "--db-user",
+        "ops",
+        "--staging-dir",
+        world.dir / "missing",
+    )
     replica.sql("STOP REPLICA")
     obstacles = checked(host, "install")["obstacles"]
     assert "wiki.searchindex" in obstacles and "not replicating" in obstacles
@@ -66,10 +78,12 @@ def test_an_excluded_table_is_restored_empty_with_its_latest_definition(world):
     cluster.holdfast("setting", "set", "backup_exclude=wiki.*")  # page can be copied, so it is not excluded
     shop.create()
     cluster.holdfast("setting", "set", "backup_exclude=DEFAULT")
-    source.sql("USE wiki; UPDATE searchindex SET si_title = 'uno'; DELETE FROM searchindex WHERE si_page = 2;"
-               "ALTER TABLE searchindex ADD si_text VARCHAR(9); INSERT INTO searchindex VALUES (3, 'three', '');"
-               "CREATE TRIGGER note AFTER UPDATE ON searchindex FOR EACH ROW UPDATE page SET text = NEW.si_title;"
-               "INSERT INTO page VALUES (2, 'two'); CREATE VIEW titles AS SELECT si_title FROM searchindex")
+    source.sql(
+        "USE wiki; UPDATE searchindex SET si_title = 'uno'; DELETE FROM searchindex WHERE si_page = 2;"
+        "ALTER TABLE searchindex ADD si_text VARCHAR(9); INSERT INTO searchindex VALUES (3, 'three', '');"
+        "CREATE TRIGGER note AFTER UPDATE ON searchindex FOR EACH ROW UPDATE page SET text = NEW.si_title;"
+        "INSERT INTO page VALUES (2, 'two'); CREATE VIEW titles AS SELECT si_title FROM searchindex"
+    )
     if source.is_mariadb:  # with GTIDs, MySQL refuses a statement that changes both kinds of tables
         source.sql("UPDATE wiki.searchindex SET si_title = 'eins' WHERE si_page = 1")
     else:

@@ -1,4 +1,5 @@
 """Replicas from the newest backup: with `replica add`, and automatically for an old source that cannot be rewound."""
+
 import json
 import os
 import time
@@ -20,8 +21,16 @@ def with_backup(world):
     cluster, source = topology.cluster, topology.source
     Uploads(world, cluster).set()
     create_backup(world, cluster, topology.third)
-    world.run(built("holdfast"), "--dir", source.dir / "etc", "backup", "install", "--server-config", host_config(source),
-              cluster.json("token", "create", "--for", "backup")["token"])
+    world.run(
+        built("holdfast"),
+        "--dir",
+        source.dir / "etc",
+        "backup",
+        "install",
+        "--server-config",
+        host_config(source),
+        cluster.json("token", "create", "--for", "backup")["token"],
+    )
     source.gate_options = ["--backup-dir", source.dir / "etc"]
     topology.set("auto_rebuild=on")
     topology.set("verify_rate=40")  # a rebuilt server rejoins when it has been verified
@@ -37,7 +46,9 @@ def crash_before_the_ack(topology):
     for load in topology.loads:  # their commits would queue up in front of the statement
         load.stop()
     topology.cables[old].cut()
-    topology.world.background(old.sql, "CREATE TABLE hf_load.unacknowledged (id INT PRIMARY KEY)" + " ENGINE=MyISAM" * (not old.is_mariadb))
+    topology.world.background(
+        old.sql, "CREATE TABLE hf_load.unacknowledged (id INT PRIMARY KEY)" + " ENGINE=MyISAM" * (not old.is_mariadb)
+    )
     wait_until(lambda: b"unacknowledged" in old.binlogs()[-1].read_bytes())
     topology.switch_off(old)
     topology.load()
@@ -51,8 +62,11 @@ def row_of(topology, server):
 
 
 def check_rebuilt(topology, old):
-    wait_for(lambda: [row_of(topology, old)[name] for name in ("state", "data", "verification")],
-             ["replica", "trusted", "verified"], limit(90))
+    wait_for(
+        lambda: [row_of(topology, old)[name] for name in ("state", "data", "verification")],
+        ["replica", "trusted", "verified"],
+        limit(90),
+    )
     [kept] = old.dir.glob("data/mysql/.holdfast/*")
     assert (kept / "hf_load/commits.ibd").exists() and list(kept.glob("mysql-bin.0*"))
     topology.wait_whole()
@@ -96,17 +110,23 @@ def test_a_source_that_is_killed_in_the_middle_of_ddl_becomes_a_verified_replica
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("statement", ["TRUNCATE d.t", "ALTER TABLE d.t DROP PARTITION a", "ALTER DATABASE d CHARACTER SET ascii", "DO 0"])
+@pytest.mark.parametrize(
+    "statement", ["TRUNCATE d.t", "ALTER TABLE d.t DROP PARTITION a", "ALTER DATABASE d CHARACTER SET ascii", "DO 0"]
+)
 @flavours(full=[MARIADB])
 def test_ddl_that_took_effect_but_was_not_logged_causes_a_rebuild(world, statement):
     topology = with_backup(world)
     old = topology.source
-    old.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY) PARTITION BY RANGE (id) "
-            "(PARTITION a VALUES LESS THAN (5), PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO d.t VALUES (1), (9)")
+    old.sql(
+        "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY) PARTITION BY RANGE (id) "
+        "(PARTITION a VALUES LESS THAN (5), PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO d.t VALUES (1), (9)"
+    )
     time.sleep(1.5)
     world.ledger.wait_commits()
     topology.cables[old].cut()
-    for sql in [f"INSERT INTO hf_load.commits VALUES ({n}, 0, '')" for n in (1, 2)] + [statement]:  # each queues behind the last
+    for sql in [f"INSERT INTO hf_load.commits VALUES ({n}, 0, '')" for n in (1, 2)] + [
+        statement
+    ]:  # each queues behind the last
         world.background(old.sql, sql)
         time.sleep(0.5)
     topology.switch_off(old)
@@ -199,7 +219,9 @@ def test_the_gate_still_finds_a_source_that_was_cloned(world):
 @flavours(full=[MARIADB], soak=[MARIADB_11])
 def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, topology):
     cluster = topology.cluster
-    topology.source.sql("CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO hf_load.old VALUES (1)")
+    topology.source.sql(
+        "CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO hf_load.old VALUES (1)"
+    )
     Uploads(world, cluster).set()
     create_backup(world, cluster, topology.third)
     topology.load()
@@ -218,7 +240,9 @@ def test_replica_add_uses_the_newest_backup_on_the_new_servers_machine(world, to
         add = ["replica", "add", server.address, "--db-user", "ops", "--replace", "--yes"]
         assert "is not used" in cluster.holdfast(*add, "--dry-run").err
         add += ["--server-config", host_config(server)]
-        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not list(server.dir.glob("data/mysql/.holdfast/*"))
+        assert cluster.json(*add, "--dry-run")["method"] == "backup" and not list(
+            server.dir.glob("data/mysql/.holdfast/*")
+        )
         adding = world.background(cluster.json, *add, timeout=200)
         wait_until(lambda: list(server.dir.glob("data/mysql/.holdfast/old-*")) or adding.done(), 150)
         assert not adding.done(), adding.result()
@@ -255,8 +279,12 @@ def test_debians_mariadb_is_rebuilt_under_systemd(world, site):
     replica.catch_up(site)
     wait_for(lambda: site.variable("failover"), "ready")
     wait_for(lambda: site.variable("source_rewindable"), "yes")
-    machine.run("sh", "-c", "mariadb -e 'DROP DATABASE doomed' & while [ $(ls /var/lib/mysql/doomed | wc -l) -gt 595 ]; do :; done; "
-                f"kill -9 {machine.property('mariadb', 'MainPID')}")
+    machine.run(
+        "sh",
+        "-c",
+        "mariadb -e 'DROP DATABASE doomed' & while [ $(ls /var/lib/mysql/doomed | wc -l) -gt 595 ]; do :; done; "
+        f"kill -9 {machine.property('mariadb', 'MainPID')}",
+    )
     wait_until(lambda: site.variable("source") != DB1)
     site.wait_replica()
     assert len(list(machine.path("/var/lib/mysql/mysql/.holdfast").glob("old-*"))) == 1
@@ -268,4 +296,9 @@ def test_debians_mariadb_is_rebuilt_under_systemd(world, site):
     machine.run("mkdir", "-m", "700", "/var/lib/mysql/lost+found")
     machine.run("holdfast", "backup", "create")
     machine.run("holdfast", "backup", "verify", "--restore")
-    machine.run("sh", "-ec", "rmdir /var/lib/mysql/lost+found; mariadb-dump --all-databases >/dev/null; mariadb-upgrade --force", quiet=True)
+    machine.run(
+        "sh",
+        "-ec",
+        "rmdir /var/lib/mysql/lost+found; mariadb-dump --all-databases >/dev/null; mariadb-upgrade --force",
+        quiet=True,
+    )

@@ -1,4 +1,5 @@
 """`holdfast restore --into` and `backup verify`: the result, the choice of the backup, refusals and interruptions."""
+
 import itertools
 import os
 import shutil
@@ -47,7 +48,9 @@ class Site:
 
     def forge(self, backup, name, **changes):
         [folder] = self.uploads.dir.glob("*/manifests")
-        result = self.world.run(built("tests/e2e/archive_call"), self.uploads.url, "forge", folder.parent.name, backup, name, env=changes)
+        result = self.world.run(
+            built("tests/e2e/archive_call"), self.uploads.url, "forge", folder.parent.name, backup, name, env=changes
+        )
         assert result.out.startswith("OK")
         return name
 
@@ -73,7 +76,9 @@ class Site:
         assert {path.name for path in self.dir.glob("*")} <= {"lost+found"}
 
     def check_nothing_runs(self):
-        wait_for(lambda: [*processes_using(self.dir, self.tmp), *self.tmp.iterdir(), *self.dir.glob("holdfast-scratch*")], [])
+        wait_for(
+            lambda: [*processes_using(self.dir, self.tmp), *self.tmp.iterdir(), *self.dir.glob("holdfast-scratch*")], []
+        )
 
     def check_result(self):
         self.new.start()
@@ -92,15 +97,21 @@ def test_the_result_is_independent_and_becomes_the_source_of_a_new_cluster(world
     replica.catch_up(source)
     replica.sql("FLUSH PRIVILEGES")  # an errant GTID
     create_backup(world, cluster, replica)
-    source.sql("DROP USER leaves; ALTER USER root@localhost ACCOUNT LOCK; FLUSH PRIVILEGES; ALTER USER root@localhost ACCOUNT UNLOCK")
+    source.sql(
+        "DROP USER leaves; ALTER USER root@localhost ACCOUNT LOCK; FLUSH PRIVILEGES; ALTER USER root@localhost ACCOUNT UNLOCK"
+    )
     shop.order(3)
     gtids, second = source.gtids(), int(time.time())
 
     # The archive may not have the last orders yet, and no later transaction proves that they are the last.
     machine, no_password, host = NoCluster(world), {"HOLDFAST_DB_PASSWORD": "wrong"}, world.dir / "spare-host"
-    machine.holdfast("--dir", host, "backup", "install", cluster.json("token", "create", "--for", "backup")["token"], "--spare")
+    machine.holdfast(
+        "--dir", host, "backup", "install", cluster.json("token", "create", "--for", "backup")["token"], "--spare"
+    )
     values = {"/var/lib/mysql": new.dir / "data", "14:03:10": utc(second), "s3://backups/binlog": uploads.url}
-    dry_run, real, without_cluster = [[*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("recovery.md", "holdfast restore --into")]
+    dry_run, real, without_cluster = [
+        [*substitute(line, values).split()[1:], *AS_ME] for _, line in printed("recovery.md", "holdfast restore --into")
+    ]
     assert "---- recovery target" in machine.holdfast("--dir", host, *dry_run).out and not (new.dir / "data").exists()
     advice = machine.holdfast("--dir", host, *real, env=no_password).out.splitlines()[-1]
     machine.refused("not_empty", *without_cluster)
@@ -145,9 +156,16 @@ def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     new, of_source = site.backup(replica), site.backup()
     site.order()
 
-    assert [site.restore("--dry-run", *point) for point in (
-        [], ["--until-gtid", third], ["--before-gtid", third], ["--until", utc(moment)], ["--until-gtid", first],
-    )] == [of_source, of_source, old, old, old]
+    assert [
+        site.restore("--dry-run", *point)
+        for point in (
+            [],
+            ["--until-gtid", third],
+            ["--before-gtid", third],
+            ["--until", utc(moment)],
+            ["--until-gtid", first],
+        )
+    ] == [of_source, of_source, old, old, old]
     site.refused("no_usable_backup backup_too_new", "--before-gtid", first)
     site.refused("backup_too_new", "--backup", new, "--until-gtid", second)
     site.refused("unknown_transaction", "--until-gtid", f"{third}000")
@@ -155,7 +173,9 @@ def test_the_backup_is_chosen_by_gtids_and_its_manifest_is_not_trusted(world):
     misdated = site.forge(new, utc(moment).replace("-", "").replace(":", "") + "Z-ffffffff")
     site.refused("backup_too_new", "--backup", misdated, "--until", utc(moment))
     for n, backup in enumerate((new, of_source)):
-        site.refused("backup_damaged", "--until-gtid", first, "--backup", site.forge(backup, f"{EARLY[:-1]}{n}", GTIDS=position))
+        site.refused(
+            "backup_damaged", "--until-gtid", first, "--backup", site.forge(backup, f"{EARLY[:-1]}{n}", GTIDS=position)
+        )
     for n, line in enumerate(("plugin_load=evil.so", "innodb_data_file_path=../ibdata1:12M"), 2):
         site.refused("backup_damaged", "--backup", site.forge(old, f"{EARLY[:-1]}{n}", SETTINGS=line))
     tool = "mbstream" if site.source.is_mariadb else "tar"
@@ -175,9 +195,14 @@ def test_an_errant_gtid_that_was_filled_later_is_not_damage_and_xtrabackup_is_pr
 
     site.forge(backup, LATE, METHOD="2")  # XtraBackup is not packaged, so scripts stand in for it
     assert site.restore("--dry-run") == backup, "a backup without a record is preferred"
-    site.restore("--backup", LATE,
-                 env=site.programs(xbstream="tar -xi && mv ibdata1 unprepared && echo x >mysqld-auto.cnf",
-                                   xtrabackup='[ "$2" = --prepare ] && cd "${3#--target-dir=}" && mv unprepared ibdata1'))
+    site.restore(
+        "--backup",
+        LATE,
+        env=site.programs(
+            xbstream="tar -xi && mv ibdata1 unprepared && echo x >mysqld-auto.cnf",
+            xtrabackup='[ "$2" = --prepare ] && cd "${3#--target-dir=}" && mv unprepared ibdata1',
+        ),
+    )
     site.check_result()
 
 
@@ -208,8 +233,15 @@ def test_damage_is_recorded_and_skipped_but_a_failing_storage_or_machine_is_not_
     s3.proxy.mend()
 
     site.node.refused("program_missing", *rehearse, "--server-program", "/missing")
-    site.node.refused("wrong_server_version: 5.5.1", *rehearse, "--server-program", world.file("old", "#!/bin/sh\necho 'mysqld  Ver 5.5.1'", 0o755))
-    site.node.refused("program_failed: nonsense", *rehearse, "--server-config", world.file("bad.cnf", "[mysqld]\nnonsense\n"))
+    site.node.refused(
+        "wrong_server_version: 5.5.1",
+        *rehearse,
+        "--server-program",
+        world.file("old", "#!/bin/sh\necho 'mysqld  Ver 5.5.1'", 0o755),
+    )
+    site.node.refused(
+        "program_failed: nonsense", *rehearse, "--server-config", world.file("bad.cnf", "[mysqld]\nnonsense\n")
+    )
     before = site.record(new)
     assert before["State"] == "good"
     for document in (site.node.json(*verify), site.node.json(*rehearse)):
@@ -248,8 +280,16 @@ def test_a_kill_at_any_step_leaves_nothing_usable_and_the_command_can_be_repeate
     for calls, stride in (("clone", 1), ("sendto", 7), ("?renameat,renameat2", 2)):
         shutil.rmtree(site.dir, ignore_errors=True)
         for n in itertools.count(1, stride):
-            result = world.run("strace", "-o", os.devnull, "-e", f"inject={calls}:signal=KILL:when={n}",
-                               *site.node.command(*into(site.new)), check=False, env={"ASAN_OPTIONS": "detect_leaks=0"})
+            result = world.run(
+                "strace",
+                "-o",
+                os.devnull,
+                "-e",
+                f"inject={calls}:signal=KILL:when={n}",
+                *site.node.command(*into(site.new)),
+                check=False,
+                env={"ASAN_OPTIONS": "detect_leaks=0"},
+            )
             assert result.status in (0, -signal.SIGKILL), result.text
             wait_for(lambda: processes_using(site.dir, site.tmp), [])
             assert not [*site.dir.glob("holdfast-scratch*/*"), *site.tmp.glob("*/*")]
@@ -280,7 +320,9 @@ def test_a_copy_with_a_commit_that_was_only_prepared_starts(world):
     wait_for(replica.waiting_commits, 1)
     replica.locally("UPDATE mysql.innodb_table_stats SET n_rows = n_rows + 1")  # syncs the redo log
     replica.kill()
-    site.restore(env=site.programs(**{"mbstream": f"cat >/dev/null; cp -r {replica.dir}/data/* .", "mariadb-backup": ""}))
+    site.restore(
+        env=site.programs(**{"mbstream": f"cat >/dev/null; cp -r {replica.dir}/data/* .", "mariadb-backup": ""})
+    )
     site.check_result()
 
 
@@ -317,7 +359,9 @@ def mount(world, path, *words):
 def test_a_full_disk_at_a_mount_point(world):
     site = Site(world)
     backup = site.backup()
-    site.source.sql("CREATE TABLE shop.large (b LONGBLOB);" + "INSERT INTO shop.large VALUES (REPEAT('x', 1000000));" * 30)
+    site.source.sql(
+        "CREATE TABLE shop.large (b LONGBLOB);" + "INSERT INTO shop.large VALUES (REPEAT('x', 1000000));" * 30
+    )
     site.order()
     mount(world, site.dir, "-t", "tmpfs", "-o", "size=100m", "tmpfs")
     (site.dir / "lost+found").mkdir()
@@ -326,9 +370,17 @@ def test_a_full_disk_at_a_mount_point(world):
 
     world.run("mount", "-o", "remount,size=500m", site.dir)
     tool, server = ("mbstream", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
-    for program, megabytes in ((tool, 2), (server, 0), (server, 135 if site.source.is_mariadb else 40)):  # the last one: in the replay
+    for program, megabytes in (
+        (tool, 2),
+        (server, 0),
+        (server, 135 if site.source.is_mariadb else 40),
+    ):  # the last one: in the replay
         fill = f"fallocate -l $(($(df -k --output=avail . | tail -1) - {megabytes} * 1024))K .ballast"
-        site.node.refused("no_space|program_failed: (?i)no space|is full|disk space", *into(site.new), env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}))
+        site.node.refused(
+            "no_space|program_failed: (?i)no space|is full|disk space",
+            *into(site.new),
+            env=site.programs(**{program: f'[ "$2" = --version ] || {fill}; exec {program} "$@"'}),
+        )
         site.check_nothing_runs()
     assert site.record(backup)["State"] == "good"
     site.restore()
@@ -337,18 +389,30 @@ def test_a_full_disk_at_a_mount_point(world):
 
 @flavours(full=MARIADB)
 def test_the_private_server_gets_its_keyring_and_ignores_what_would_expose_it(world):
-    plugins, keys = need(f"plugins-{world.flavour}") / "root/usr/lib/mysql/plugin", world.file("keys", f"1;{'ab' * 32}\n")
+    plugins, keys = (
+        need(f"plugins-{world.flavour}") / "root/usr/lib/mysql/plugin",
+        world.file("keys", f"1;{'ab' * 32}\n"),
+    )
     keyring = f"plugin_dir = {plugins}\nplugin_load_add = file_key_management\nfile_key_management_filename = {keys}\n"
     site = Site(world, config=keyring, options=[f"--plugin-dir={plugins}", "--lower-case-table-names=1"])
-    site.source.sql("ALTER TABLE shop.orders ENCRYPTED=YES; CREATE EVENT shop.e ON SCHEDULE EVERY 1 SECOND DO DROP TABLE shop.orders")
+    site.source.sql(
+        "ALTER TABLE shop.orders ENCRYPTED=YES; CREATE EVENT shop.e ON SCHEDULE EVERY 1 SECOND DO DROP TABLE shop.orders"
+    )
     backup = create_backup(world, site.cluster, site.source, "--assume", "keyring-saved")["id"]
     site.source.sql("ALTER TABLE shop.ORDERS COMMENT 'in capitals'")
     site.order()
     site.refused("needs_keyring")
-    site.node.refused("program_failed", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME)
+    site.node.refused(
+        "program_failed", "backup", "verify", "--restore", "--server-config", world.file("empty.cnf", ""), *AS_ME
+    )
     assert site.record(backup)["State"] == "good"
 
-    config = world.file("live.cnf", f"{site.source.config.read_text()}port = {site.source.port}\nevent_scheduler = ON\n"
-                        f"innodb_data_home_dir = {site.source.dir}/data\nrpl_semi_sync_master_enabled = ON\n")
-    assert "must contain: lower_case_table_names=1" in site.node.holdfast(*into(site.new, "--server-config", config)).out
+    config = world.file(
+        "live.cnf",
+        f"{site.source.config.read_text()}port = {site.source.port}\nevent_scheduler = ON\n"
+        f"innodb_data_home_dir = {site.source.dir}/data\nrpl_semi_sync_master_enabled = ON\n",
+    )
+    assert (
+        "must contain: lower_case_table_names=1" in site.node.holdfast(*into(site.new, "--server-config", config)).out
+    )
     site.check_result()

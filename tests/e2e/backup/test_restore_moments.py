@@ -1,4 +1,5 @@
 """The whole path: backups under load, two failovers, the loss of every machine, and restores to random moments."""
+
 import itertools
 import os
 import random
@@ -49,7 +50,9 @@ def test_restores_equal_the_ledger_after_two_failovers_and_the_loss_of_all_machi
     uploads.wait_caught_up()
 
     # The order is that of the last source. Only the server that committed a transaction has its true time.
-    times = {t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port}
+    times = {
+        t.gtid: t.time for server in topology.servers for t in read_binlog(world, server) if t.server == server.port
+    }
     log = [t._replace(time=times[t.gtid]) for t in read_binlog(world, survivor)]
     commits, content = {commit.id: commit for commit in world.ledger.commits()}, survivor.content()
     assert set(commits) <= {t.row for t in log} and len({t.server for t in log}) == 3
@@ -69,13 +72,18 @@ def test_restores_equal_the_ledger_after_two_failovers_and_the_loss_of_all_machi
         period = number // 3 % 3
         at = rng.choice([at for at in range(starts[period], starts[period + 1]) if log[at].time < log[-1].time])
         later = next(n for n, t in enumerate(log) if t.time > log[at].time)
-        option, value, end = [("--until", utc(log[at].time), later), ("--until-gtid", log[at].gtid, at + 1),
-                              ("--before-gtid", log[at].gtid, at)][number % 3]
+        option, value, end = [
+            ("--until", utc(log[at].time), later),
+            ("--until-gtid", log[at].gtid, at + 1),
+            ("--before-gtid", log[at].gtid, at),
+        ][number % 3]
         server, used = restore(f"restored{number}", option, value)
         rows, have = [t.row for t in log[:end] if t.row], ids_on(server)
         assert have == set(rows) and used in ids[period:]
         last = commits.get(rows[-1])
-        assert not [c for c in commits.values() if last and (c.began > last.ended if c.id in have else c.ended < last.began)]
+        assert not [
+            c for c in commits.values() if last and (c.began > last.ended if c.id in have else c.ended < last.began)
+        ]
         name = re.findall(r" TO hf_load\.(t\d+)", "".join(t.text for t in log[:end]))[-1]
         assert server.sql("SHOW TABLES FROM hf_load LIKE 't%'") == [(name,)]
         server.kill()

@@ -1,4 +1,5 @@
 """`holdfast restore --table`: the guide's two stories, exact copies, refusals and interruptions."""
+
 import getpass
 import gzip
 import re
@@ -6,8 +7,20 @@ import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, MYSQL_8_4, Topology, Uploads, flavours, need, printed,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    Topology,
+    Uploads,
+    flavours,
+    need,
+    printed,
+    wait_until,
+)
 from harness.backups import create_backup
 from harness.pages import Command, Reader, printed_file
 from harness.values import selected
@@ -42,16 +55,20 @@ class Site(Shop):
         return Command("$", re.search(r"(?m)^ +(holdfast restore .*)", refusal.err)[1])
 
     def tables(self, database):
-        return sorted(self.column(f"SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '{database}'"))
+        return sorted(
+            self.column(f"SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '{database}'")
+        )
 
 
 @flavours(default=MYSQL, full=MARIADB, soak=[MYSQL_8_0, MARIADB_11])
 def test_a_dropped_table_comes_back_with_the_command_that_undo_prints(world):
     site = Site(world, replica=True)
-    site.sql("CREATE TABLE customers (id INT PRIMARY KEY); INSERT INTO customers VALUES (1); "
-             "ALTER TABLE orders ADD CONSTRAINT buyer FOREIGN KEY (a) REFERENCES customers (id), "
-             "ADD CHECK (b > 0), ADD CONSTRAINT small CHECK (b < 9); "
-             "CREATE TRIGGER mark BEFORE INSERT ON orders FOR EACH ROW\n\tSET NEW.status = 'marked'")
+    site.sql(
+        "CREATE TABLE customers (id INT PRIMARY KEY); INSERT INTO customers VALUES (1); "
+        "ALTER TABLE orders ADD CONSTRAINT buyer FOREIGN KEY (a) REFERENCES customers (id), "
+        "ADD CHECK (b > 0), ADD CONSTRAINT small CHECK (b < 9); "
+        "CREATE TRIGGER mark BEFORE INSERT ON orders FOR EACH ROW\n\tSET NEW.status = 'marked'"
+    )
     site.backup()
     site.sql("INSERT INTO orders (id) VALUES (6)")
     before = site.source.content(), site.sql("SHOW CREATE TABLE orders")
@@ -79,8 +96,10 @@ def test_a_delete_that_cascades_through_zabbix_is_restored_and_merged(world):
     site = Site(world)
     source = site.source
     source.sql("CREATE DATABASE zabbix CHARACTER SET utf8mb4 COLLATE utf8mb4_bin")
-    script = "".join(gzip.decompress((need("zabbix") / f"{name}.sql.gz").read_bytes()).decode()
-                     for name in ("schema", "images", "data"))
+    script = "".join(
+        gzip.decompress((need("zabbix") / f"{name}.sql.gz").read_bytes()).decode()
+        for name in ("schema", "images", "data")
+    )
     site.run_script(f"SET NAMES utf8mb4; USE zabbix;\n{script}", timeout=600)
     site.backup()
 
@@ -99,7 +118,9 @@ def test_a_delete_that_cascades_through_zabbix_is_restored_and_merged(world):
     assert set(lost) <= set(restored) and [table for table in restored if restored[table] != before[table]] == []
 
     world.file("plan.sql", printed_file("recovery.md", "SET @live = 'zabbix', @copy = 'zabbix_restored';"))
-    site.reader.follow([each for each in printed("recovery.md", "#### Merge lost rows into live tables") if each.prompt])
+    site.reader.follow(
+        [each for each in printed("recovery.md", "#### Merge lost rows into live tables") if each.prompt]
+    )
     assert [table for table, merged in rows("zabbix").items() if merged != expected[table]] == []
 
 
@@ -120,18 +141,24 @@ def test_every_value_and_definition_is_copied_exactly(world):
     source = site.source
     tables = make_all_types(source, with_json=source.is_mariadb)
     source.sql(f"{LOOSE}; {ODD_TABLES}; {TRICKY}")
-    queries = {name.split(".")[1]: ", ".join(selected(column, c) for c, column in table.items()) + " FROM {} ORDER BY id"
-               for name, table in tables.items()}
+    queries = {
+        name.split(".")[1]: ", ".join(selected(column, c) for c, column in table.items()) + " FROM {} ORDER BY id"
+        for name, table in tables.items()
+    }
     for name in queries:
         source.sql(f"RENAME TABLE types.{name} TO shop.{name}")
     queries |= {"odd": "id, e + 0, j, CRC32(b), twice, thrice FROM {}", "parts": "*, h * 1e0 FROM {}"}
     if source.is_mariadb:
         source.sql(MARIADB_TABLES)
-        queries |= {"named": "p * 1e0, s, e FROM {} FOR SYSTEM_TIME ALL ORDER BY s",
-                    "price": "p * 1e0, row_start, row_end FROM {} FOR SYSTEM_TIME ALL ORDER BY row_start"}
+        queries |= {
+            "named": "p * 1e0, s, e FROM {} FOR SYSTEM_TIME ALL ORDER BY s",
+            "price": "p * 1e0, row_start, row_end FROM {} FOR SYSTEM_TIME ALL ORDER BY row_start",
+        }
     site.backup()
-    source.sql("SET GLOBAL time_zone = '+09:00', GLOBAL sql_mode = 'ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES', "
-               "GLOBAL explicit_defaults_for_timestamp = OFF")
+    source.sql(
+        "SET GLOBAL time_zone = '+09:00', GLOBAL sql_mode = 'ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES', "
+        "GLOBAL explicit_defaults_for_timestamp = OFF"
+    )
 
     report = site.restore("shop.*,types.*,we*.*,shop.never", "--as", "copy")
     assert all(table["exact"] for table in report.values()) and "shop.summary" not in report
@@ -156,9 +183,11 @@ def test_every_value_and_definition_is_copied_exactly(world):
 @flavours(full=MYSQL)
 def test_an_inexact_copy_needs_consent(world):
     site = Site(world)
-    site.sql("CREATE TABLE docs (j JSON); INSERT INTO docs VALUES (JSON_ARRAY(DATE '2026-02-28')); "
-             "CREATE TABLE moods (e ENUM('😀', 'x')); CREATE TABLE days (ts TIMESTAMP, d DATE AS (DATE(ts)) STORED); "
-             "SET time_zone = '+09:00'; INSERT INTO days (ts) VALUES ('2026-01-02 01:00:00')")
+    site.sql(
+        "CREATE TABLE docs (j JSON); INSERT INTO docs VALUES (JSON_ARRAY(DATE '2026-02-28')); "
+        "CREATE TABLE moods (e ENUM('😀', 'x')); CREATE TABLE days (ts TIMESTAMP, d DATE AS (DATE(ts)) STORED); "
+        "SET time_zone = '+09:00'; INSERT INTO days (ts) VALUES ('2026-01-02 01:00:00')"
+    )
     site.backup()
     site.node.refused("fact_not_confirmed: inexact-ok", *site.words("shop.docs", "--as", "copy", "--yes"))
     assert site.tables("copy") == []
@@ -172,15 +201,17 @@ def test_the_destination_is_checked_before_a_backup_is_read(world):
     site.source.add_user("weak", "SELECT, INSERT, CREATE ON *.*")
     site.source.add_user("blind", "INSERT, CREATE, ALTER, DROP ON *.*")
     before = site.state()
-    for reason, *words in [("already_exists", "shop.a", "--as", "shop.orders"),
-                           ("already_exists", "shop.*", "--as", "shop"),
-                           ("already_exists", "shop.*", "--output", world.file("taken", "")),
-                           ("file_error", "shop.*", "--output", world.dir / "missing/file"),
-                           ("invalid_input", "shop.a", "--as", "mysql.a"),
-                           ("usage", "shop.*", "--as", "shop.a"),
-                           ("usage", "shop.a", "--as", "shop." + "a" * 65),
-                           ("usage", "shop", "--as", "copy"),
-                           ("usage", "shop.a")]:
+    for reason, *words in [
+        ("already_exists", "shop.a", "--as", "shop.orders"),
+        ("already_exists", "shop.*", "--as", "shop"),
+        ("already_exists", "shop.*", "--output", world.file("taken", "")),
+        ("file_error", "shop.*", "--output", world.dir / "missing/file"),
+        ("invalid_input", "shop.a", "--as", "mysql.a"),
+        ("usage", "shop.*", "--as", "shop.a"),
+        ("usage", "shop.a", "--as", "shop." + "a" * 65),
+        ("usage", "shop", "--as", "copy"),
+        ("usage", "shop.a"),
+    ]:
         site.node.refused(reason, *site.words(*words))
     for user in "weak", "blind":
         site.node.refused("server_error", *site.words("shop.*", "--as", "copy", user=user))
@@ -199,7 +230,9 @@ def test_the_destination_is_checked_before_a_backup_is_read(world):
 @flavours(full=MARIADB)
 def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
     site = Site(world, cable=True)
-    site.sql("CREATE TABLE wide (id INT PRIMARY KEY, b TEXT); INSERT INTO wide SELECT seq, REPEAT('x', 1000) FROM seq_1_to_3000")
+    site.sql(
+        "CREATE TABLE wide (id INT PRIMARY KEY, b TEXT); INSERT INTO wide SELECT seq, REPEAT('x', 1000) FROM seq_1_to_3000"
+    )
     site.backup()
     words = site.words("shop.*", "--as", "copy")
 
@@ -236,8 +269,12 @@ def test_an_interrupted_load_leaves_nothing_under_the_final_name(world):
     site.sql("SET GLOBAL read_only = OFF")
 
     site.node.holdfast(*words)
-    assert site.tables("copy") == ["orders", "wide"] and site.sql("SELECT * FROM copy.wide") == site.sql("SELECT * FROM wide")
-    site.node.refused("no_table", *site.words("shop.never", "--output", world.dir / "none.sql", "--from", site.uploads.url))
+    assert site.tables("copy") == ["orders", "wide"] and site.sql("SELECT * FROM copy.wide") == site.sql(
+        "SELECT * FROM wide"
+    )
+    site.node.refused(
+        "no_table", *site.words("shop.never", "--output", world.dir / "none.sql", "--from", site.uploads.url)
+    )
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -246,7 +283,7 @@ def test_a_load_does_not_hinder_a_switchover_and_is_repeated_on_the_new_source(w
     cluster, old = topology.cluster, topology.source
     topology.prepare()
     old.sql("CREATE DATABASE crm; CREATE TABLE crm.people (id INT PRIMARY KEY); INSERT INTO crm.people VALUES (1), (2)")
-    for host, in old.sql("SELECT Host FROM mysql.user WHERE User = 'ops'"):
+    for (host,) in old.sql("SELECT Host FROM mysql.user WHERE User = 'ops'"):
         old.sql(f"GRANT INSERT, CREATE, ALTER, DROP ON crm.* TO ops@'{host}'")
     Uploads(world, cluster).set()
     create_backup(world, cluster, topology.third)
@@ -261,20 +298,24 @@ def test_a_load_does_not_hinder_a_switchover_and_is_repeated_on_the_new_source(w
 
     cluster.holdfast(*words)
     topology.check_all_equal()
-    assert old.sql("SHOW TABLES FROM crm") == [("copy",), ("people",)] and old.value("SELECT COUNT(*) FROM crm.copy") == 2
+    assert (
+        old.sql("SHOW TABLES FROM crm") == [("copy",), ("people",)] and old.value("SELECT COUNT(*) FROM crm.copy") == 2
+    )
 
 
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_printed_trigger_runs_in_the_command_line_client(world):
     site = Site(world)
     triggers = "SELECT ACTION_STATEMENT, SQL_MODE FROM information_schema.TRIGGERS WHERE TRIGGER_NAME = 'stamp'"
-    site.sql("CREATE TABLE notes (a TEXT); SET sql_mode = 'PIPES_AS_CONCAT'; "
-             "CREATE TRIGGER stamp BEFORE INSERT ON notes FOR EACH ROW BEGIN\n SET NEW.a = NEW.a || '$$\n;'; DO 0; END")
+    site.sql(
+        "CREATE TABLE notes (a TEXT); SET sql_mode = 'PIPES_AS_CONCAT'; "
+        "CREATE TRIGGER stamp BEFORE INSERT ON notes FOR EACH ROW BEGIN\n SET NEW.a = NEW.a || '$$\n;'; DO 0; END"
+    )
     original = site.source.sql(triggers)
     site.backup()
     said = site.node.holdfast(*site.words("shop.notes", "--as", "shop.copy")).out
     site.sql("DROP TRIGGER stamp")
-    script = said[said.index("    SET NAMES"):said.index("DELIMITER ;") + len("DELIMITER ;")]
+    script = said[said.index("    SET NAMES") : said.index("DELIMITER ;") + len("DELIMITER ;")]
     world.run(site.source.bin / "mysql", "--no-defaults", "-uroot", "-S", site.source.socket, "shop", input=script)
     assert site.source.sql(triggers) == original
 
@@ -292,9 +333,11 @@ def test_the_name_of_a_secondary_engine_does_not_become_sql_of_a_restore(world):
 def test_a_trigger_that_a_client_would_misread_is_printed_only_for_review(world):
     """In the first, a client takes # for a comment. In the second, the conversion to UTF-8 swallows a quote."""
     site = Site(world)
-    setting, value = (("sql_mode = MSSQL", "(SELECT 1 AS [a#]) + LENGTH('\nb]); CREATE USER intruder; -- ')")
-                      if site.source.is_mariadb else
-                      ("NAMES gbk", "LENGTH(_binary'\xb0') + LENGTH('); CREATE USER intruder; -- ')"))
+    setting, value = (
+        ("sql_mode = MSSQL", "(SELECT 1 AS [a#]) + LENGTH('\nb]); CREATE USER intruder; -- ')")
+        if site.source.is_mariadb
+        else ("NAMES gbk", "LENGTH(_binary'\xb0') + LENGTH('); CREATE USER intruder; -- ')")
+    )
     with site.source.connect(database="shop", charset="latin1") as session:
         session.sql("CREATE TABLE odd (a INT)")
         session.sql(f"SET {setting}")
@@ -302,7 +345,9 @@ def test_a_trigger_that_a_client_would_misread_is_printed_only_for_review(world)
     site.backup()
     said = site.node.holdfast(*site.words("shop.odd", "--as", "shop.copy")).out
     site.sql("DROP TRIGGER t")
-    shown = world.mysql(site.source, "shop", input=re.search(r"(?s)Not created[^\n]*\n(.*)Restored", said)[1], check=False).out
+    shown = world.mysql(
+        site.source, "shop", input=re.search(r"(?s)Not created[^\n]*\n(.*)Restored", said)[1], check=False
+    ).out
     assert not site.source.sql("SELECT 1 FROM mysql.user WHERE User = 'intruder'")
     assert "BEFORE INSERT" in shown
 
@@ -312,7 +357,9 @@ def test_hostile_definitions_do_not_become_the_operators_commands(world):
     site, marker = Site(world), world.dir / "marker"
     with site.source.connect() as session:
         session.sql("USE shop; SET sql_mode = ANSI_QUOTES")
-        session.sql(f"""CREATE TRIGGER t BEFORE INSERT ON orders FOR EACH ROW SET @x = (SELECT 1 AS "a\\"), @y = '"\n\\! touch {marker}\n'""")
+        session.sql(
+            f"""CREATE TRIGGER t BEFORE INSERT ON orders FOR EACH ROW SET @x = (SELECT 1 AS "a\\"), @y = '"\n\\! touch {marker}\n'"""
+        )
         session.sql("CREATE TABLE odd (id INT, `id``);CREATE DATABASE injected;#` INT PRIMARY KEY)")
     site.backup()
     said = site.node.holdfast(*site.words("shop.*", "--as", "shop_restored"), timeout=600).out

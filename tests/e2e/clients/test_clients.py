@@ -1,12 +1,24 @@
 """Clients, connectors and monitoring programs that others have written work with a node as with a server."""
+
 import re
 import urllib.request
 
 import pymysql
 import pytest
 
-from harness import (MARIADB_11, MYSQL, MYSQL_9_7, NEWEST, PASSWORD, SqlError, flavours, need_program, now, wait_for,
-                     wait_until)
+from harness import (
+    MARIADB_11,
+    MYSQL,
+    MYSQL_9_7,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    flavours,
+    need_program,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.programs import E2E, need_maven, need_node_program
 from harness.sql import SqlConnection
 
@@ -20,8 +32,10 @@ class Site:
     def __init__(self, world):
         cluster = world.cluster(1)
         self.world, self.node, self.source = world, cluster[1], world.followed_source(cluster)
-        self.source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY); "
-                        "INSERT INTO shop.orders VALUES (1)")
+        self.source.sql(
+            "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY); "
+            "INSERT INTO shop.orders VALUES (1)"
+        )
         cluster.add_user("tool", "replica,monitor,admin")
         cluster.add_user("eye", "monitor")
 
@@ -41,11 +55,15 @@ def site(shared):
 
 # ---- the programs that come with a server
 
+
 @flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_each_statement_of_the_list_gets_its_answer(site):
     gtids, wrong = re.escape(site.source.gtids()), []
-    lines = [line for line in (CONNECTORS / "statements.txt").read_text().splitlines()
-             if line.startswith(("all|", "mariadb|" if site.source.is_mariadb else "mysql|"))]
+    lines = [
+        line
+        for line in (CONNECTORS / "statements.txt").read_text().splitlines()
+        if line.startswith(("all|", "mariadb|" if site.source.is_mariadb else "mysql|"))
+    ]
     assert len(lines) > 75
     for line in lines:
         _, statement, answer = line.split("|", 2)
@@ -86,22 +104,46 @@ def test_a_replica_and_mysqlbinlog_read_over_compressed_connections(site):
         check_replica("SET GLOBAL slave_compressed_protocol = ON")
     else:
         for algorithms in ("zstd", "zlib", "zstd,uncompressed"):
-            check_replica(f"CHANGE REPLICATION SOURCE TO SOURCE_COMPRESSION_ALGORITHMS = '{algorithms}', "
-                          "SOURCE_ZSTD_COMPRESSION_LEVEL = 9")
-            assert "CREATE TABLE shop.orders" in site.world.run(
-                source.bin / "mysqlbinlog", "-R", "-h", node.host, "-P", node.port, "-u", "tool", f"-p{PASSWORD}",
-                f"--compression-algorithms={algorithms}", "--zstd-compression-level=1", "mysql-bin.000001",
-                quiet=True).out
+            check_replica(
+                f"CHANGE REPLICATION SOURCE TO SOURCE_COMPRESSION_ALGORITHMS = '{algorithms}', "
+                "SOURCE_ZSTD_COMPRESSION_LEVEL = 9"
+            )
+            assert (
+                "CREATE TABLE shop.orders"
+                in site.world.run(
+                    source.bin / "mysqlbinlog",
+                    "-R",
+                    "-h",
+                    node.host,
+                    "-P",
+                    node.port,
+                    "-u",
+                    "tool",
+                    f"-p{PASSWORD}",
+                    f"--compression-algorithms={algorithms}",
+                    "--zstd-compression-level=1",
+                    "mysql-bin.000001",
+                    quiet=True,
+                ).out
+            )
     replica.kill()
 
 
 # ---- connectors
 
+
 @flavours(default=MYSQL, full=MARIADB_11, soak=NEWEST)
 def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
     def connect(**more):
-        options = {"host": site.node.host, "port": site.node.port, "user": "tool", "password": PASSWORD,
-                   "connect_timeout": 10, "read_timeout": 10, "ssl_disabled": True}
+        options = {
+            "host": site.node.host,
+            "port": site.node.port,
+            "user": "tool",
+            "password": PASSWORD,
+            "connect_timeout": 10,
+            "read_timeout": 10,
+            "ssl_disabled": True,
+        }
         return pymysql.connect(**options | more)  # noqa: TID251 - PyMySQL itself is the subject
 
     def error_of(function, *arguments, **options):
@@ -110,6 +152,7 @@ def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
         return caught.value.args[0]
 
     with connect(cursorclass=pymysql.cursors.DictCursor) as connection:
+
         def rows(statement):
             cursor = connection.cursor()
             cursor.execute(statement)
@@ -117,7 +160,7 @@ def test_pymysql_logs_in_asks_and_is_refused_as_at_a_server(site):
 
         assert "holdfast" in connection.get_server_info()
         assert rows("SELECT 1") == [{"1": 1}]
-        variable, = rows("SHOW VARIABLES LIKE 'server_id'")
+        (variable,) = rows("SHOW VARIABLES LIKE 'server_id'")
         assert variable["Variable_name"] == "server_id" and int(variable["Value"]) > 0
         first = rows("SHOW BINARY LOGS")[0]
         assert first["Log_name"] == "mysql-bin.000001" and first["File_size"] > 100
@@ -167,6 +210,7 @@ def test_the_connector_for_java_works(site):
 
 # ---- monitoring
 
+
 def need_perl_program(name):
     need_program(name)
     need_program("perl", "-MDBI", "-e", "eval { require DBD::mysql } or require DBD::MariaDB")
@@ -181,8 +225,12 @@ def test_the_source_shows_where_the_node_can_be_reached(site):
 def test_the_default_collectors_of_the_prometheus_exporter_have_no_errors(site):
     need_program("prometheus-mysqld-exporter", "--version")
     address = f"127.0.0.1:{site.world.port()}"
-    exporter = site.world.start("prometheus-mysqld-exporter", f"--web.listen-address={address}", log="exporter.log",
-                                env={"DATA_SOURCE_NAME": f"tool:{PASSWORD}@({site.node.address})/"})
+    exporter = site.world.start(
+        "prometheus-mysqld-exporter",
+        f"--web.listen-address={address}",
+        log="exporter.log",
+        env={"DATA_SOURCE_NAME": f"tool:{PASSWORD}@({site.node.address})/"},
+    )
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     metrics = wait_until(lambda: direct.open(f"http://{address}/metrics", timeout=10).read().decode(), 20)
     exporter.kill()
@@ -193,15 +241,32 @@ def test_the_default_collectors_of_the_prometheus_exporter_have_no_errors(site):
 @with_each_source
 def test_mytop_shows_the_sessions(site):
     need_perl_program("mytop")
-    assert "SHOW FULL P" in site.world.run("mytop", "--batch", "--nocolor", "-h", site.node.host, "-P", site.node.port,
-                                           "-u", "tool", "-p", PASSWORD, "-d", "test").out
+    assert (
+        "SHOW FULL P"
+        in site.world.run(
+            "mytop",
+            "--batch",
+            "--nocolor",
+            "-h",
+            site.node.host,
+            "-P",
+            site.node.port,
+            "-u",
+            "tool",
+            "-p",
+            PASSWORD,
+            "-d",
+            "test",
+        ).out
+    )
 
 
 @with_each_source
 def test_pt_slave_find_sees_a_healthy_replica(site):
     need_perl_program("pt-slave-find")
-    found = site.world.run("pt-slave-find", "--host", site.node.host, "--port", site.node.port, "--user", "tool",
-                           "--password", PASSWORD)
+    found = site.world.run(
+        "pt-slave-find", "--host", site.node.host, "--port", site.node.port, "--user", "tool", "--password", PASSWORD
+    )
     assert re.search(r"^Slave status .*running, no errors", found.out, re.M)
 
 

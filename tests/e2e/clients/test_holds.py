@@ -1,9 +1,24 @@
 """An account with --hold keeps binlog files for its readers, and never at the cost of a disk."""
+
 import re
 import shlex
 
-from harness import (MARIADB, MYSQL, NEWEST, PASSWORD, Reader, SmallDisk, Uploads, flavours, holds_for, need, printed,
-                     printed_line, wait_for, wait_until)
+from harness import (
+    MARIADB,
+    MYSQL,
+    NEWEST,
+    PASSWORD,
+    Reader,
+    SmallDisk,
+    Uploads,
+    flavours,
+    holds_for,
+    need,
+    printed,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 
 
 class Site:
@@ -30,10 +45,22 @@ class Site:
 
     def reader(self, server_id, node, file):
         option = "--stop-never-slave-server-id" if self.source.is_mariadb else "--connection-server-id"
-        return self.world.start(need(self.source.flavour) / "bin/mysqlbinlog", "-R", "-h", node.host, "-P", node.port,
-                                "-ucdc", f"-p{PASSWORD}", "--stop-never", f"{option}={server_id}", "--raw",
-                                f"--result-file={self.world.dir}/copy-{server_id}-", f"mysql-bin.{file:06}",
-                                log=f"reader{server_id}.log")
+        return self.world.start(
+            need(self.source.flavour) / "bin/mysqlbinlog",
+            "-R",
+            "-h",
+            node.host,
+            "-P",
+            node.port,
+            "-ucdc",
+            f"-p{PASSWORD}",
+            "--stop-never",
+            f"{option}={server_id}",
+            "--raw",
+            f"--result-file={self.world.dir}/copy-{server_id}-",
+            f"mysql-bin.{file:06}",
+            log=f"reader{server_id}.log",
+        )
 
     def places(self):
         return {row["server_id"]: (row["state"], number(row["file"])) for row in self.cluster.json("user", "holds")}
@@ -149,7 +176,10 @@ def test_a_move_says_that_the_hold_stays_behind_and_a_rebuild_keeps_it(world, to
     advice = re.search(r"holdfast (user set \S+ --hold) TIME", moved.err)[1]
     cluster.holdfast(*advice.split(), "2d")
     cluster.holdfast("replica", "add", replica.address, "--replace", "--yes", "--db-user", "ops")
-    assert sorted(user["hold_seconds"] for user in cluster.json("user", "list") if user["hold_seconds"]) == [86400, 172800]
+    assert sorted(user["hold_seconds"] for user in cluster.json("user", "list") if user["hold_seconds"]) == [
+        86400,
+        172800,
+    ]
 
 
 @flavours(full=MARIADB)

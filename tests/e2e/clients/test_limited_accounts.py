@@ -2,6 +2,7 @@
 
 All that the account `cdc` must not see has the word "classified" in it: names, values and statements.
 """
+
 import contextlib
 import itertools
 import json
@@ -16,8 +17,23 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
-                     check_times, flavours, holds_for, printed_line, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    PASSWORD,
+    SqlError,
+    check_times,
+    flavours,
+    holds_for,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 from harness.programs import E2E, built, need_node_program
 from harness.sql import SqlConnection
 from harness.topology import Topology
@@ -34,7 +50,9 @@ def ask_for_binlog(node, user, position=4, server_id=4711, **options):
     connection = SqlConnection(host=node.host, port=node.port, user=user, password=PASSWORD, **options)
     connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
     annotate, non_block = 2, 1
-    connection._execute_command(0x12, struct.pack("<IHI", position, annotate | non_block, server_id) + b"mysql-bin.000001")
+    connection._execute_command(
+        0x12, struct.pack("<IHI", position, annotate | non_block, server_id) + b"mysql-bin.000001"
+    )
     return connection
 
 
@@ -69,10 +87,13 @@ def make_tables(source):
 
 def random_transaction(rng, ids, server):
     """Statements of many shapes, each kind also compressed."""
+
     def insert(table):
         note = "classified" if "classified" in table else "plain"
-        rows = [f"({next(ids)}, REPEAT('{note}', {rng.choice([1, 1, 1, 50, 2000, 40000 if rng.random() < 0.05 else 9])}))"
-                for _ in range(rng.choice([1, 1, 3]))]
+        rows = [
+            f"({next(ids)}, REPEAT('{note}', {rng.choice([1, 1, 1, 50, 2000, 40000 if rng.random() < 0.05 else 9])}))"
+            for _ in range(rng.choice([1, 1, 3]))
+        ]
         return f"INSERT /* classified */ INTO {table} VALUES {', '.join(rows)}"
 
     tables = [*SHOWN, "crm.classified_pay", "classified.inbox"]
@@ -81,21 +102,44 @@ def random_transaction(rng, ids, server):
     if server.flavour.startswith(("mysql-8", "mysql-9")):
         settings.append(f"SET binlog_transaction_compression = {rng.choice(['ON', 'OFF'])}")
     number = next(ids)
-    return "; ".join(settings + rng.choices([
-        ["BEGIN", *statements, "COMMIT"],
-        ["BEGIN", statements[0], "SAVEPOINT a", insert("shop.orders"), "ROLLBACK TO a", *statements[1:], "COMMIT"],
-        [f"CREATE TABLE classified.t{number} (id INT)", f"CREATE TABLE shop.t{number} (id INT)",
-         f"DROP TABLE classified.t{number}, shop.t{number}"],
-        [f"CREATE TABLE classified.c{number} SELECT 'classified' AS a", f"DROP TABLE classified.c{number}"],
-        [f"CREATE USER classified{number}", f"DROP USER classified{number}"],
-        ["UPDATE shop.orders o, crm.classified_pay p SET o.note = CONCAT('n', o.id), p.note = CONCAT('classified', "
-         f"{number}) WHERE o.id < 40 AND p.id < 40"]], [20, 2, 1, server.flavour != "mysql-5.7", 1, 1])[0])
+    return "; ".join(
+        settings
+        + rng.choices(
+            [
+                ["BEGIN", *statements, "COMMIT"],
+                [
+                    "BEGIN",
+                    statements[0],
+                    "SAVEPOINT a",
+                    insert("shop.orders"),
+                    "ROLLBACK TO a",
+                    *statements[1:],
+                    "COMMIT",
+                ],
+                [
+                    f"CREATE TABLE classified.t{number} (id INT)",
+                    f"CREATE TABLE shop.t{number} (id INT)",
+                    f"DROP TABLE classified.t{number}, shop.t{number}",
+                ],
+                [f"CREATE TABLE classified.c{number} SELECT 'classified' AS a", f"DROP TABLE classified.c{number}"],
+                [f"CREATE USER classified{number}", f"DROP USER classified{number}"],
+                [
+                    "UPDATE shop.orders o, crm.classified_pay p SET o.note = CONCAT('n', o.id), p.note = CONCAT('classified', "
+                    f"{number}) WHERE o.id < 40 AND p.id < 40"
+                ],
+            ],
+            [20, 2, 1, server.flavour != "mysql-5.7", 1, 1],
+        )[0]
+    )
 
 
 def log_everything(server):
-    server.sql("SET GLOBAL binlog_annotate_row_events = ON, GLOBAL log_bin_compress = ON, "
-               "GLOBAL log_bin_compress_min_len = 100" if server.is_mariadb
-               else "SET GLOBAL binlog_rows_query_log_events = ON")
+    server.sql(
+        "SET GLOBAL binlog_annotate_row_events = ON, GLOBAL log_bin_compress = ON, "
+        "GLOBAL log_bin_compress_min_len = 100"
+        if server.is_mariadb
+        else "SET GLOBAL binlog_rows_query_log_events = ON"
+    )
     if server.flavour != "mysql-5.7":
         server.sql("SET GLOBAL binlog_row_metadata = FULL")
 
@@ -116,8 +160,10 @@ def add_account(cluster, name="cdc", *options):
 def followed_source(world, *options):
     cluster = world.cluster(1)
     source = world.server("source", options=options)
-    source.locally(f"CREATE USER follower IDENTIFIED BY '{PASSWORD}'; "
-                   "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO follower")
+    source.locally(
+        f"CREATE USER follower IDENTIFIED BY '{PASSWORD}'; "
+        "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO follower"
+    )
     log_everything(source)
     cluster.follow(source, "start=oldest")
     add_account(cluster, "repl")
@@ -130,11 +176,17 @@ def shown_content(server):
 
 
 def follow_by_position(server, upstream, user):
-    how = ("MASTER_USE_GTID=no, MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0" if server.is_mariadb else
-           "SOURCE_AUTO_POSITION=0, SOURCE_RETRY_COUNT=100000" + ", GET_SOURCE_PUBLIC_KEY=1" * (not server.has_old_words))
-    server.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{upstream.host}', SOURCE_PORT={upstream.port}, "
-               f"SOURCE_USER='{user}', SOURCE_PASSWORD='{PASSWORD}', SOURCE_CONNECT_RETRY=1, {how}, "
-               "SOURCE_HEARTBEAT_PERIOD=0.1, SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA")
+    how = (
+        "MASTER_USE_GTID=no, MASTER_SSL=0, MASTER_SSL_VERIFY_SERVER_CERT=0"
+        if server.is_mariadb
+        else "SOURCE_AUTO_POSITION=0, SOURCE_RETRY_COUNT=100000"
+        + ", GET_SOURCE_PUBLIC_KEY=1" * (not server.has_old_words)
+    )
+    server.sql(
+        f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{upstream.host}', SOURCE_PORT={upstream.port}, "
+        f"SOURCE_USER='{user}', SOURCE_PASSWORD='{PASSWORD}', SOURCE_CONNECT_RETRY=1, {how}, "
+        "SOURCE_HEARTBEAT_PERIOD=0.1, SOURCE_LOG_FILE='mysql-bin.000001', SOURCE_LOG_POS=4; START REPLICA"
+    )
 
 
 def wait_for_gtids(replica, source):
@@ -171,13 +223,14 @@ def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
     assert not [e for e in plain if e.type in COMPRESSED]
     assert source.flavour == "mysql-5.7" or [e for e in whole if e.type in COMPRESSED]
     cluster.holdfast("user", "set", "cdc", "--unpack")
-    filtered = wait_until(lambda: (events := read_binlog(node, "cdc")) and
-                          not [e for e in events if e.type in COMPRESSED] and events)
+    filtered = wait_until(
+        lambda: (events := read_binlog(node, "cdc")) and not [e for e in events if e.type in COMPRESSED] and events
+    )
     assert not [e for e in filtered if b"classified" in e.bytes]
     assert [e for e in plain if b"classified" in e.bytes] and [e for e in filtered if b"all may see" in e.bytes]
 
     for at, event in list(enumerate(filtered))[1:150]:
-        assert not event.end or read_binlog(node, "cdc", position=event.end) == filtered[at + 1:], event
+        assert not event.end or read_binlog(node, "cdc", position=event.end) == filtered[at + 1 :], event
     for event in [e for e in whole if e.end and e.type == TABLE_MAP and b"classified" in e.bytes][:20]:
         assert not [e for e in read_binlog(node, "cdc", position=event.end) if b"classified" in e.bytes]
     with pytest.raises(SqlError, match="1236"):
@@ -186,8 +239,13 @@ def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
     # the other ways to the binlog, and the way to more rights
     with contextlib.closing(SqlConnection(host=node.host, port=node.port, user="cdc", password=PASSWORD)) as client:
         client.query("SHOW MASTER STATUS")
-        for statement in ("SHOW BINLOG EVENTS", "SHOW BINLOG START", "SHOW TOPOLOGY", "SHOW PROBLEMS",
-                          f"ALTER USER CURRENT_USER() IDENTIFIED BY '{PASSWORD}' TABLES ALL"):
+        for statement in (
+            "SHOW BINLOG EVENTS",
+            "SHOW BINLOG START",
+            "SHOW TOPOLOGY",
+            "SHOW PROBLEMS",
+            f"ALTER USER CURRENT_USER() IDENTIFIED BY '{PASSWORD}' TABLES ALL",
+        ):
             with pytest.raises(SqlError, match="1227"):
                 client.query(statement)
     for variable in ("holdfast_search_from = 4", "holdfast_era = 1"):
@@ -201,7 +259,9 @@ def test_a_limited_account_sees_nothing_else_and_may_continue_anywhere(world):
 
 
 @flavours(full=BOTH, soak=ALL)
-@pytest.mark.parametrize("options", [["--tables", TABLES], ["--tables", TABLES, "--unpack"], ["--unpack"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "options", [["--tables", TABLES], ["--tables", TABLES, "--unpack"], ["--unpack"]], ids=" ".join
+)
 def test_servers_get_their_tables_although_their_connections_break_at_any_byte(world, options):
     cluster, source = followed_source(world, "--max-binlog-size=4000000")
     add_account(cluster, "cdc", *options)
@@ -246,8 +306,10 @@ def test_readers_that_stall_in_large_events_do_not_fill_the_memory(world):
     node, size = cluster[1], 30 << 20
     for name in ("cdc", "other"):
         add_account(cluster, name, "--tables", TABLES)
-    source.sql(f"INSERT INTO shop.items VALUES (1, REPEAT('x', {size})); INSERT INTO classified.audit VALUES (2, '');"
-               f"SET binlog_transaction_compression = ON; INSERT INTO shop.items VALUES (3, REPEAT('y', {size}))")
+    source.sql(
+        f"INSERT INTO shop.items VALUES (1, REPEAT('x', {size})); INSERT INTO classified.audit VALUES (2, '');"
+        f"SET binlog_transaction_compression = ON; INSERT INTO shop.items VALUES (3, REPEAT('y', {size}))"
+    )
     node.wait_files_equal(source)
     starts = [event.end for event in read_binlog(node, "repl") if event.type in GTIDS][-3::2]
     stalled = [ask_for_binlog(node, "cdc", position=starts[n % 2], server_id=100 + n) for n in range(60)]
@@ -307,8 +369,9 @@ class Job:
         for transaction in self.printed():
             self.rows += transaction["rows"]
             self.start = transaction["next"]
-        self.process = self.world.start(*self.program, self.package, node.port, json.dumps(self.start),
-                                        log=f"job{len(self.world.processes)}.log")
+        self.process = self.world.start(
+            *self.program, self.package, node.port, json.dumps(self.start), log=f"job{len(self.world.processes)}.log"
+        )
 
     def all_rows(self):
         return sorted(map(tuple, self.rows + [row for printed in self.printed() for row in printed["rows"]]))
@@ -404,8 +467,10 @@ def test_a_replica_of_such_a_server_never_becomes_the_source_either(world, topol
 @flavours(full=MYSQL, soak=BOTH)
 def test_the_command_and_the_guide_name_what_a_server_would_miss(world):
     cluster, source = followed_source(world)
-    source.sql("CREATE TABLE shop.pay (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES classified.audit (id));"
-               "SET GLOBAL binlog_format = MIXED")
+    source.sql(
+        "CREATE TABLE shop.pay (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES classified.audit (id));"
+        "SET GLOBAL binlog_format = MIXED"
+    )
     add_account(cluster)
     wait_until(lambda: "binlog_format=MIXED" in cluster.holdfast("user", "set", "cdc", "--tables", TABLES).err, 20)
     query = printed_line("readers.md", "SELECT CONSTRAINT_SCHEMA")
@@ -422,11 +487,15 @@ def test_a_filter_that_drops_nine_tenths_is_as_fast_as_the_source_unfiltered(wor
     source.locally(f"CREATE USER cdc IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO cdc")
 
     def insert(table):
-        return f"INSERT INTO {table} VALUES " + ", ".join(f"(i * 100 + {n}, REPEAT('x', 200))" for n in range(rows_each))
+        return f"INSERT INTO {table} VALUES " + ", ".join(
+            f"(i * 100 + {n}, REPEAT('x', 200))" for n in range(rows_each)
+        )
 
-    source.sql(f"CREATE PROCEDURE classified.fill(n INT) BEGIN DECLARE i INT DEFAULT 0; WHILE i < n DO "
-               f"IF i % 10 THEN {insert('crm.classified_pay')}; ELSE {insert('shop.orders')}; END IF; "
-               "SET i = i + 1; END WHILE; END")
+    source.sql(
+        f"CREATE PROCEDURE classified.fill(n INT) BEGIN DECLARE i INT DEFAULT 0; WHILE i < n DO "
+        f"IF i % 10 THEN {insert('crm.classified_pay')}; ELSE {insert('shop.orders')}; END IF; "
+        "SET i = i + 1; END WHILE; END"
+    )
     source.sql(f"CALL classified.fill({400_000 if rows_each == 1 else 20_000})", timeout=600)
     cluster[1].wait_files_equal(source)
 

@@ -1,4 +1,5 @@
 """mysqlbinlog and mariadb-binlog read a node as they read a source, also across a source change (docs/clients.md)."""
+
 import re
 
 import pytest
@@ -14,16 +15,32 @@ def reader(source, at, tls=False, how="--read-from-remote-server"):
         security = ["--ssl", "--skip-ssl-verify-server-cert"] if tls else ["--skip-ssl"]
     else:
         security = ["--ssl-mode=REQUIRED"] if tls else ["--ssl-mode=DISABLED", "--get-server-public-key"]
-    return [source.bin / "mysqlbinlog", "--no-defaults", how, f"--host={at.host}", f"--port={at.port}",
-            "--protocol=tcp", "--user=repl", f"--password={PASSWORD}", *security]
+    return [
+        source.bin / "mysqlbinlog",
+        "--no-defaults",
+        how,
+        f"--host={at.host}",
+        f"--port={at.port}",
+        "--protocol=tcp",
+        "--user=repl",
+        f"--password={PASSWORD}",
+        *security,
+    ]
 
 
 def copy_endlessly(world, source, node, name, first):
     """Starts a reader that copies the files into the new directory `name`."""
     (world.dir / name).mkdir()
     own_id = "--stop-never-slave-server-id" if source.is_mariadb else "--connection-server-id"
-    return world.start(*reader(source, node), "--raw", "--stop-never", f"{own_id}={world.port()}",
-                       f"--result-file={world.dir / name}/", first, log=f"{name}.log")
+    return world.start(
+        *reader(source, node),
+        "--raw",
+        "--stop-never",
+        f"{own_id}={world.port()}",
+        f"--result-file={world.dir / name}/",
+        first,
+        log=f"{name}.log",
+    )
 
 
 def check_copies(source, directory, era=""):
@@ -55,8 +72,9 @@ def test_every_kind_of_event_is_copied_and_printed_as_from_the_source(world, fla
 
     def check_printed(option, file, from_first_gtid=False, **how):
         def printed(at):
-            text = world.run(*reader(source, at, **how), f"--local-load={world.dir}", "-v", option, file.name,
-                             quiet=True).out
+            text = world.run(
+                *reader(source, at, **how), f"--local-load={world.dir}", "-v", option, file.name, quiet=True
+            ).out
             text = re.sub(r"'[^']*/SQL_LOAD_MB-[-0-9a-f]+'", "'file'", text)  # the program chooses a new name each time
             if from_first_gtid:  # MariaDB 11.8 jumps there by its index, and its own events have its server_id
                 text = re.sub(r"(?m)^# at .*\n", "", text.partition("\tGTID ")[2])
@@ -95,8 +113,9 @@ def test_the_era_in_a_name_tells_the_files_of_two_sources_apart(world):
     one.sql("CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY)")
     cluster.follow(one, "start=oldest")
     two.replicate_from(one, "follower")
-    one.sql("INSERT INTO d.t VALUES (1); FLUSH LOGS; INSERT INTO d.t VALUES (2); FLUSH LOGS; "
-            "INSERT INTO d.t VALUES (3)")
+    one.sql(
+        "INSERT INTO d.t VALUES (1); FLUSH LOGS; INSERT INTO d.t VALUES (2); FLUSH LOGS; INSERT INTO d.t VALUES (3)"
+    )
     two.catch_up(one)
     node.wait_files_equal(one)
     with_eras = copy_endlessly(world, one, node, "eras", "1.mysql-bin.000001")

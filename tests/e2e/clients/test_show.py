@@ -1,4 +1,5 @@
 """A node answers SHOW and SELECT as a real server does: with the same columns, or with the same error."""
+
 import re
 
 import pytest
@@ -7,18 +8,40 @@ from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, MYSQL_9_7, NEWEST, SqlError
 from harness.sql import Session
 
 EVERYWHERE = [
-    "SHOW BINLOG EVENTS", "SHOW BINLOG EVENTS FROM 4 LIMIT 1, 2", "SHOW BINLOG EVENTS IN 'nosuch.000001'",
-    "SHOW BINARY LOGS", "SHOW PROCESSLIST", "SHOW FULL PROCESSLIST", "SHOW VARIABLES LIKE 'server_id'",
-    "SHOW GLOBAL STATUS LIKE 'Uptime'", "SHOW WARNINGS", "SHOW ERRORS", "SHOW COUNT(*) WARNINGS", "SHOW GRANTS",
+    "SHOW BINLOG EVENTS",
+    "SHOW BINLOG EVENTS FROM 4 LIMIT 1, 2",
+    "SHOW BINLOG EVENTS IN 'nosuch.000001'",
+    "SHOW BINARY LOGS",
+    "SHOW PROCESSLIST",
+    "SHOW FULL PROCESSLIST",
+    "SHOW VARIABLES LIKE 'server_id'",
+    "SHOW GLOBAL STATUS LIKE 'Uptime'",
+    "SHOW WARNINGS",
+    "SHOW ERRORS",
+    "SHOW COUNT(*) WARNINGS",
+    "SHOW GRANTS",
     "SHOW GRANTS FOR CURRENT_USER()",
     "SELECT @@server_id, @@version, @@global.read_only, UNIX_TIMESTAMP(), VERSION(), USER(), DATABASE(), NULL",
-    "SELECT @@nosuch", "FROBNICATE", "SHOW VARIABLES LIKE 'nosuch'", "SET GLOBAL nosuch = 1", "SELECT 1 +",
-    "SHOW REPLICA STATUS", "SHOW REPLICA STATUS FOR CHANNEL 'nosuch'", "SHOW ALL SLAVES STATUS"]
+    "SELECT @@nosuch",
+    "FROBNICATE",
+    "SHOW VARIABLES LIKE 'nosuch'",
+    "SET GLOBAL nosuch = 1",
+    "SELECT 1 +",
+    "SHOW REPLICA STATUS",
+    "SHOW REPLICA STATUS FOR CHANNEL 'nosuch'",
+    "SHOW ALL SLAVES STATUS",
+]
 IN_MYSQL = ["SELECT @@gtid_executed, @@gtid_purged, @@gtid_mode, @@server_uuid", "SHOW REPLICA STATUS FOR CHANNEL ''"]
 IN_MARIADB = [
-    "SELECT @@gtid_current_pos, @@gtid_binlog_pos, @@gtid_binlog_state, @@gtid_domain_id", "SHOW SLAVE STATUS",
-    "SHOW ALL REPLICAS STATUS", "SHOW SLAVE '' STATUS", "SHOW REPLICA '' STATUS", "SHOW SLAVE 'nosuch' STATUS",
-    "SHOW SLAVE STATUS FOR CHANNEL ''", "SHOW SLAVE nosuch STATUS"]
+    "SELECT @@gtid_current_pos, @@gtid_binlog_pos, @@gtid_binlog_state, @@gtid_domain_id",
+    "SHOW SLAVE STATUS",
+    "SHOW ALL REPLICAS STATUS",
+    "SHOW SLAVE '' STATUS",
+    "SHOW REPLICA '' STATUS",
+    "SHOW SLAVE 'nosuch' STATUS",
+    "SHOW SLAVE STATUS FOR CHANNEL ''",
+    "SHOW SLAVE nosuch STATUS",
+]
 SINCE_8_4 = ["SHOW BINARY LOG STATUS", "SHOW REPLICAS"]
 BEFORE_8_4 = ["SHOW MASTER STATUS", "SHOW SLAVE HOSTS", "SHOW MASTER LOGS"]
 
@@ -63,8 +86,11 @@ def test_the_columns_have_the_names_and_types_that_they_have_at_a_server(world, 
     node, replica = cluster[1], world.server("replica")
     replica.replicate_from(source, "follower")  # like a node, it is a replica that has a binlog
     replica.catch_up(source)
-    statements = [*EVERYWHERE, *(IN_MARIADB if source.is_mariadb else IN_MYSQL),
-                  *(SINCE_8_4 if source.flavour in (MYSQL_9_7, MYSQL_8_4) else BEFORE_8_4)]
+    statements = [
+        *EVERYWHERE,
+        *(IN_MARIADB if source.is_mariadb else IN_MYSQL),
+        *(SINCE_8_4 if source.flavour in (MYSQL_9_7, MYSQL_8_4) else BEFORE_8_4),
+    ]
     answers = {statement: (columns(node, statement), columns(replica, statement)) for statement in statements}
     wrong = [f"{statement}: {ours}, not {theirs}" for statement, (ours, theirs) in answers.items() if ours != theirs]
     assert not wrong, "\n".join(wrong)
@@ -77,8 +103,10 @@ def test_events_are_shown_word_for_word_as_by_the_source(cluster, source):
 
     def events(at):
         """Of a text in a variable, only the bytes count."""
-        return [[*row[:5], re.sub(r"=_\w+ (?:0x|X')([0-9A-F]*)'? COLLATE \w+", r"=0x\1", row[5])]
-                for row in at.sql(f"SHOW BINLOG EVENTS IN '{file}'")]
+        return [
+            [*row[:5], re.sub(r"=_\w+ (?:0x|X')([0-9A-F]*)'? COLLATE \w+", r"=0x\1", row[5])]
+            for row in at.sql(f"SHOW BINLOG EVENTS IN '{file}'")
+        ]
 
     def check_same_events():
         theirs = events(source)

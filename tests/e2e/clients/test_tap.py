@@ -1,4 +1,5 @@
 """`holdfast tap` between real replicas, clients and servers, and between peers that speak no MySQL at all."""
+
 import os
 import re
 import socket
@@ -14,7 +15,9 @@ from harness.sql import Session
 class Tap:
     def __init__(self, world, target, *options, log="tap.log"):
         self.host, self.port, self.file = "127.0.0.1", world.port(), world.dir / "record"
-        self.process = world.start(BUILD / "holdfast", "tap", self.port, target, "--write", self.file, *options, log=log)
+        self.process = world.start(
+            BUILD / "holdfast", "tap", self.port, target, "--write", self.file, *options, log=log
+        )
         wait_until(self.file.exists)
 
     def connect(self):
@@ -43,11 +46,14 @@ def test_the_record_of_a_semi_sync_replica_has_each_transaction_with_its_ack(wor
     replica.catch_up(source)
 
     gtids = []
-    for statement in ["CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGBLOB)",
-                      *(f"INSERT INTO shop.t VALUES ({n}, 'x')" for n in range(20)),
-                      "INSERT INTO shop.t VALUES (20, REPEAT('x', 9000000))",
-                      "UPDATE shop.t SET b = REPEAT('y', 9000000) WHERE id = 20",  # an event of two fragments
-                      "CREATE USER ann IDENTIFIED BY 'open-sesame'"]:
+    for statement in [
+        "CREATE DATABASE shop",
+        "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGBLOB)",
+        *(f"INSERT INTO shop.t VALUES ({n}, 'x')" for n in range(20)),
+        "INSERT INTO shop.t VALUES (20, REPEAT('x', 9000000))",
+        "UPDATE shop.t SET b = REPEAT('y', 9000000) WHERE id = 20",  # an event of two fragments
+        "CREATE USER ann IDENTIFIED BY 'open-sesame'",
+    ]:
         source.sql(statement)
         executed = source.value("SELECT @@gtid_binlog_pos" if source.is_mariadb else "SELECT @@gtid_executed")
         gtids.append(executed.replace(":1-", ":"))
@@ -71,15 +77,35 @@ def test_clients_work_through_the_tap_and_no_password_is_in_the_record(world):
     program = server.bin / "mysql"
 
     def client(*options, text="SELECT 'through', 1 + 1"):
-        return world.run(program, "--no-defaults", "-h", tap.host, "-P", tap.port, "-u", "ops", f"-p{PASSWORD}", "-N",
-                         "--local-infile", *options, "-e", text).out
+        return world.run(
+            program,
+            "--no-defaults",
+            "-h",
+            tap.host,
+            "-P",
+            tap.port,
+            "-u",
+            "ops",
+            f"-p{PASSWORD}",
+            "-N",
+            "--local-infile",
+            *options,
+            "-e",
+            text,
+        ).out
 
     plain = ["--skip-ssl"] if server.is_mariadb else ["--ssl-mode=DISABLED", "--get-server-public-key"]
     rows = world.file("rows", "1\n2\n")
     server.sql("SET GLOBAL local_infile = ON")
     assert "through" in client(*plain)
-    assert client(*plain, text="CREATE DATABASE d; USE d; CREATE TABLE t (a INT); "
-                               f"LOAD DATA LOCAL INFILE '{rows}' INTO TABLE t; SELECT SUM(a) FROM t").strip() == "3"
+    assert (
+        client(
+            *plain,
+            text="CREATE DATABASE d; USE d; CREATE TABLE t (a INT); "
+            f"LOAD DATA LOCAL INFILE '{rows}' INTO TABLE t; SELECT SUM(a) FROM t",
+        ).strip()
+        == "3"
+    )
     assert "through" in client(*plain, "--compress")
     if not server.is_mariadb:
         assert "through" in client("--ssl-mode=REQUIRED")

@@ -1,4 +1,5 @@
 """A DBA's tools, set up as docs/readers.md#use-your-dba-tools says, and pointed at a node by mistake."""
+
 import re
 import shlex
 import threading
@@ -6,8 +7,21 @@ import threading
 import pymysql
 import pytest
 
-from harness import (MARIADB, MYSQL, MYSQL_8_0, PASSWORD, SqlError, Topology, flavours, holds_for, need,
-                     need_program, printed_line, wait_for, wait_until)
+from harness import (
+    MARIADB,
+    MYSQL,
+    MYSQL_8_0,
+    PASSWORD,
+    SqlError,
+    Topology,
+    flavours,
+    holds_for,
+    need,
+    need_program,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 from harness.programs import need_go_package
 from harness.sql import SqlConnection
 
@@ -24,7 +38,7 @@ class Desk:
         source.add_admin("dba")
         source.sql(f"""CREATE DATABASE shop;
                        CREATE TABLE shop.orders (id INT PRIMARY KEY, amount INT);
-                       INSERT INTO shop.orders VALUES {','.join(f'({n}, {n})' for n in range(3000))}""")
+                       INSERT INTO shop.orders VALUES {",".join(f"({n}, {n})" for n in range(3000))}""")
         topology.cluster.add_user("dba", role)
         (world.dir / "desk").mkdir()
         world.file("desk/.my.cnf", f"[client]\nuser=dba\npassword={PASSWORD}\n")
@@ -42,11 +56,17 @@ class Desk:
             line = line.replace(f"h={name}", f"h={server.host},P={server.port}")
             line = line.replace(name, f"{server.host}:{server.port}")
         line = line.replace("127.0.0.1:8307/cluster/shop", self.node.http_address)
-        return ["bash", "-o", "pipefail", "-c", f"""
+        return [
+            "bash",
+            "-o",
+            "pipefail",
+            "-c",
+            f"""
             export HOME={self.world.dir}/desk; cd
             holdfast() {{ {shlex.join(map(str, self.node.command()))} "$@"; }}
             mysql() {{ {need(MARIADB)}/bin/mysql --defaults-file=~/.my.cnf "$@"; }}
-            {line}""".replace("=~/", "=$HOME/")]
+            {line}""".replace("=~/", "=$HOME/"),
+        ]
 
     def run(self, line, db1=None, db2=None, **options):
         return self.world.run(*self.shell(line, db1, db2), **options)
@@ -77,6 +97,7 @@ def delay(replica, seconds):
 
 # ---- the lists and the throttle
 
+
 @flavours(full=MARIADB, soak=MYSQL)
 def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topology):
     cluster, node, heir, third = topology.cluster, topology.cluster[1], topology.heir, topology.third
@@ -94,13 +115,26 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
         backup.sql("FLUSH TABLES WITH READ LOCK")
         wait_for(lambda: throttle(node, "?lag=2"), 503)
         assert throttle(node, "?lag=1000") == 200
-        assert [throttle(node, f"?lag=2&ignore={names}") for names in
-                (f"9,{third.address}", third.port, f"{third.port}0", heir.address, "unknown")] == [200, 200, 503, 503, 503]
+        assert [
+            throttle(node, f"?lag=2&ignore={names}")
+            for names in (f"9,{third.address}", third.port, f"{third.port}0", heir.address, "unknown")
+        ] == [200, 200, 503, 503, 503]
     wait_for(lambda: throttle(node, "?lag=2"), 200)
 
     cluster.add_user("cdc")
-    reader = world.start(need(world.flavour) / "bin/mysqlbinlog", "-R", "-h", node.host, "-P", cluster[2].port, "-ucdc",
-                         f"-p{PASSWORD}", "--stop-never", "mysql-bin.000001", log="reader.log")
+    reader = world.start(
+        need(world.flavour) / "bin/mysqlbinlog",
+        "-R",
+        "-h",
+        node.host,
+        "-P",
+        cluster[2].port,
+        "-ucdc",
+        f"-p{PASSWORD}",
+        "--stop-never",
+        "mysql-bin.000001",
+        log="reader.log",
+    )
     wait_for(lambda: throttle(node), 503)
     assert throttle(node, "?ignore=unknown") == 200
     assert hosts() == sorted([heir.address, third.address])
@@ -120,6 +154,7 @@ def test_the_throttle_and_the_lists_say_yes_only_to_what_is_measured(world, topo
 
 # ---- Percona Toolkit
 
+
 @flavours(full=OLD_WORDS)
 def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topology):
     need_program("pt-table-checksum")
@@ -129,7 +164,9 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
     assert source.value("SELECT COUNT(*) FROM percona.dsns") == 2
     desk.run(printed_line("readers.md", "pt-table-checksum"))
     third.locally("UPDATE shop.orders SET amount = -1 WHERE id = 7")
-    assert desk.run(printed_line("readers.md", "pt-table-checksum"), check=False).status == 16  # its bit for a difference
+    assert (
+        desk.run(printed_line("readers.md", "pt-table-checksum"), check=False).status == 16
+    )  # its bit for a difference
     assert third.value("SELECT COUNT(*) FROM percona.checksums WHERE this_crc <> master_crc") == 1
 
     # With the statistics of the empty table, the tool would copy all rows as one chunk.
@@ -139,8 +176,7 @@ def test_percona_toolkit_finds_a_difference_and_waits_for_a_replica(world, topol
         # The tool waits for its new table to appear on the replicas, so the lag has to begin after that.
         report.sql("LOCK TABLES shop.slow READ")
         line = printed_line("readers.md", "pt-online-schema-change")
-        change = world.start(*desk.shell(line + " --chunk-size 100 --sleep 0.3"
-                                         " --progress time,1"), log="change.log")
+        change = world.start(*desk.shell(line + " --chunk-size 100 --sleep 0.3 --progress time,1"), log="change.log")
         wait_until(lambda: "Copying approximately" in change.output)
         source.sql("INSERT INTO shop.slow VALUES (1)")
         wait_until(lambda: "Replica lag is" in change.output)
@@ -173,6 +209,7 @@ def test_percona_toolkit_never_takes_a_node_for_the_source(world, topology):
 
 # ---- mydumper and MySQL Router
 
+
 @flavours(full=MARIADB)
 def test_mydumper_dumps_a_replica_and_fails_at_a_node(world, topology):
     need_program("mydumper")
@@ -187,12 +224,26 @@ def test_mydumper_dumps_a_replica_and_fails_at_a_node(world, topology):
 @flavours(full=MYSQL)
 def test_mysql_router_routes_to_a_server_and_is_refused_by_a_node(world, topology):
     router, desk, port = need("mysql-router"), Desk(topology), world.port()
-    desk.ends_cleanly(f"{router}/bin/mysqlrouter --bootstrap dba:{PASSWORD}@db1 --directory router --user $(id -un)",
-                      db1=desk.node)
-    config = world.file("router.conf", "\n".join([
-        "[DEFAULT]", f"plugin_folder={next(router.glob('root/**/routing.so')).parent}", "logging_folder=",
-        f"runtime_folder={world.dir}", f"data_folder={world.dir}", "[routing]", f"bind_address=127.0.0.1:{port}",
-        "routing_strategy=first-available", f"destinations={topology.source.address}", ""]))
+    desk.ends_cleanly(
+        f"{router}/bin/mysqlrouter --bootstrap dba:{PASSWORD}@db1 --directory router --user $(id -un)", db1=desk.node
+    )
+    config = world.file(
+        "router.conf",
+        "\n".join(
+            [
+                "[DEFAULT]",
+                f"plugin_folder={next(router.glob('root/**/routing.so')).parent}",
+                "logging_folder=",
+                f"runtime_folder={world.dir}",
+                f"data_folder={world.dir}",
+                "[routing]",
+                f"bind_address=127.0.0.1:{port}",
+                "routing_strategy=first-available",
+                f"destinations={topology.source.address}",
+                "",
+            ]
+        ),
+    )
     process = world.start(router / "bin/mysqlrouter", "-c", config, log="router.log")
 
     def server_id():
@@ -209,6 +260,7 @@ def test_mysql_router_routes_to_a_server_and_is_refused_by_a_node(world, topolog
 
 # ---- gh-ost and orchestrator
 
+
 @flavours(full=MYSQL)
 def test_a_node_answers_what_orchestrator_decides_by(world):
     cluster = world.cluster(size=1)
@@ -220,13 +272,20 @@ def test_a_node_answers_what_orchestrator_decides_by(world):
 
     with node.connect(user="orchestrator", password=PASSWORD) as session:
         assert not session.sql("show variables like 'maxscale%'")
-        assert session.sql("select @@global.hostname, ifnull(@@global.report_host, ''), @@global.server_id, "
-                           "@@global.version, @@global.version_comment, @@global.read_only, @@global.binlog_format, "
-                           "@@global.log_bin, @@global.log_slave_updates")[0][5] == 1
+        assert (
+            session.sql(
+                "select @@global.hostname, ifnull(@@global.report_host, ''), @@global.server_id, "
+                "@@global.version, @@global.version_comment, @@global.read_only, @@global.binlog_format, "
+                "@@global.log_bin, @@global.log_slave_updates"
+            )[0][5]
+            == 1
+        )
         with pytest.raises(SqlError, match="1146"):
-            session.sql("SELECT MEMBER_ID, MEMBER_HOST, MEMBER_PORT, MEMBER_STATE, MEMBER_ROLE, "
-                        "@@global.group_replication_group_name, @@global.group_replication_single_primary_mode "
-                        "FROM performance_schema.replication_group_members WHERE MEMBER_STATE != 'OFFLINE'")
+            session.sql(
+                "SELECT MEMBER_ID, MEMBER_HOST, MEMBER_PORT, MEMBER_STATE, MEMBER_ROLE, "
+                "@@global.group_replication_group_name, @@global.group_replication_single_primary_mode "
+                "FROM performance_schema.replication_group_members WHERE MEMBER_STATE != 'OFFLINE'"
+            )
 
 
 @flavours(full=MYSQL_8_0, soak=MYSQL)

@@ -1,4 +1,5 @@
 """The variables that describe the binlog have the source's values on every node, and readers can believe them."""
+
 import os
 import socket
 import struct
@@ -11,11 +12,13 @@ from harness.sql import Session
 
 pytestmark = flavours(full=BOTH, soak=ALL)
 
-NAMES = tuple("""
+NAMES = tuple(
+    """
     binlog_annotate_row_events binlog_checksum binlog_format binlog_legacy_event_pos binlog_row_event_max_size
     binlog_row_image binlog_row_metadata binlog_row_value_options binlog_rows_query_log_events
     binlog_transaction_compression binlog_transaction_compression_level_zstd character_set_server collation_server
-    gtid_domain_id log_bin_compress log_bin_compress_min_len lower_case_table_names""".split())
+    gtid_domain_id log_bin_compress log_bin_compress_min_len lower_case_table_names""".split()
+)
 COM_BINLOG_DUMP, HEARTBEATS, ARTIFICIAL = 0x12, (27, 41), 0x20
 
 
@@ -47,8 +50,10 @@ def change_settings(source):
     elif source.flavour == MYSQL_5_7:
         more = "binlog_format=MIXED binlog_rows_query_log_events=ON"
     else:
-        more = ("binlog_row_metadata=FULL binlog_row_value_options=PARTIAL_JSON binlog_rows_query_log_events=ON "
-                "binlog_transaction_compression=ON")
+        more = (
+            "binlog_row_metadata=FULL binlog_row_value_options=PARTIAL_JSON binlog_rows_query_log_events=ON "
+            "binlog_transaction_compression=ON"
+        )
     for setting in ["binlog_row_image=MINIMAL", *more.split()]:
         source.sql(f"SET GLOBAL {setting}")
 
@@ -75,7 +80,7 @@ def stream(at, user, is_mariadb, checksum, file):
                 event = packet.get_all_data()[1:]
                 has_checksum = zlib.crc32(event[:-4]) == int.from_bytes(event[-4:], "little")
                 if event[17] & ARTIFICIAL or event[4] in HEARTBEATS:
-                    event = event[:5] + event[9:-4 if has_checksum else None]
+                    event = event[:5] + event[9 : -4 if has_checksum else None]
                 packets.append((has_checksum, event))
         except SqlError as error:
             packets.append(error.args[0])
@@ -121,8 +126,10 @@ def test_a_replica_reads_on_from_a_file_with_checksums_while_the_source_writes_n
     replica.sql("START REPLICA")
     replica.catch_up(source)
     if source.is_mariadb:  # after a step back, its relay log begins anew in the older file
-        replica.sql("STOP REPLICA; SET sql_log_bin = 0; DROP TABLE shop.a, shop.b; "
-                    f"SET GLOBAL gtid_slave_pos = '{before}'; START REPLICA")
+        replica.sql(
+            "STOP REPLICA; SET sql_log_bin = 0; DROP TABLE shop.a, shop.b; "
+            f"SET GLOBAL gtid_slave_pos = '{before}'; START REPLICA"
+        )
         replica.catch_up(source)
     assert replica.content() == source.content()
 
@@ -132,11 +139,16 @@ def test_a_reader_does_not_take_the_death_of_its_node_for_the_end_of_the_binlog(
     node = cluster.followers()[0]
     node.wait_files_equal(source)
     with Session(host=node.host, port=node.port, user="repl", password=PASSWORD, timeout=20) as session:
-        session.sql("SET @master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4")
+        session.sql(
+            "SET @master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4"
+        )
         session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", 4, 0, 77))
         session.connection._read_packet()
         node.kill()
-        with socket.socket(fileno=os.dup(session.connection._sock.fileno())) as plain, pytest.raises(ConnectionResetError):
+        with (
+            socket.socket(fileno=os.dup(session.connection._sock.fileno())) as plain,
+            pytest.raises(ConnectionResetError),
+        ):
             plain.settimeout(20)
             while plain.recv(65536):
                 pass

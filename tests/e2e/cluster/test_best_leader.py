@@ -2,14 +2,27 @@
 
 One client commits. HOLDFAST_ROUNDS=5 gives ten runs of each measurement.
 """
+
 import statistics
 import sys
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, BusySource, check_times, flavours, holds_for, limit, now, rounds, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    BusySource,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    rounds,
+    wait_for,
+    wait_until,
+)
 
 
 def term(cluster):
@@ -33,6 +46,7 @@ def slow_until(busy, since, slow):
 
 
 # ---- disks
+
 
 @pytest.mark.alone
 @flavours(full=MARIADB, soak=BOTH)
@@ -90,6 +104,7 @@ def test_the_lead_stays_if_another_leader_would_not_help(world):
 
 # ---- the source
 
+
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_leader_that_is_cut_from_the_source_hands_over(world):
@@ -106,11 +121,19 @@ def test_a_leader_that_is_cut_from_the_source_hands_over(world):
 
 # ---- distance
 
+
 @pytest.mark.timeout(900)
 @pytest.mark.alone
-@pytest.mark.parametrize("distance, far_id", [
-    (0.080, 1), *(pytest.param(*case, marks=pytest.mark.soak)
-                  for case in [(0.030, 1), (0.150, 1), (0.030, 3), (0.080, 3), (0.150, 3)])])
+@pytest.mark.parametrize(
+    "distance, far_id",
+    [
+        (0.080, 1),
+        *(
+            pytest.param(*case, marks=pytest.mark.soak)
+            for case in [(0.030, 1), (0.150, 1), (0.030, 3), (0.080, 3), (0.150, 3)]
+        ),
+    ],
+)
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_far_node_does_not_take_the_lead(world, distance, far_id):
     busy = BusySource(world, world.network(), [distance * (number == far_id) for number in (1, 2, 3)], clients=1)
@@ -123,8 +146,12 @@ def test_a_far_node_does_not_take_the_lead(world, distance, far_id):
         pauses.append(busy.pause_after(killed.kill))
         assert cluster.leader() is not far
         killed.start()
-    check_times(f"the near leader is killed, node {far_id} is {distance} s away", pauses,
-                1.5 + 10 * distance, 1.5 + 10 * distance)
+    check_times(
+        f"the near leader is killed, node {far_id} is {distance} s away",
+        pauses,
+        1.5 + 10 * distance,
+        1.5 + 10 * distance,
+    )
 
     wait_settled(busy)
     answer = cluster.leader().holdfast("member", "lead", far_id)
@@ -204,8 +231,11 @@ def test_a_large_transaction_gets_through_a_narrow_line(world):
     first_term = term(busy.cluster)
     for node in busy.cluster.followers():
         network.narrow(node.place, 4)
-    busy.source.sql("USE hf_load; CREATE TABLE blobs (id INT PRIMARY KEY, bytes BLOB); "
-                    "INSERT INTO blobs SELECT seq, RANDOM_BYTES(1000) FROM seq_1_to_5000", timeout=60)
+    busy.source.sql(
+        "USE hf_load; CREATE TABLE blobs (id INT PRIMARY KEY, bytes BLOB); "
+        "INSERT INTO blobs SELECT seq, RANDOM_BYTES(1000) FROM seq_1_to_5000",
+        timeout=60,
+    )
     busy.ledger.wait_commits()
     assert term(busy.cluster) == first_term
 
@@ -236,9 +266,18 @@ def test_the_lead_follows_the_source_to_another_site(world):
 
 @pytest.mark.alone
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("voters, distance, keeps_commits, goes_on", [
-    ("aaa", 0, False, False), ("aab", 0.030, False, False), ("aab", 0.080, False, False), ("aabb", 0.030, True, False),
-    ("abc", 0.002, True, True), ("abc", 0.030, True, True), ("aabbc", 0.030, True, True)])
+@pytest.mark.parametrize(
+    "voters, distance, keeps_commits, goes_on",
+    [
+        ("aaa", 0, False, False),
+        ("aab", 0.030, False, False),
+        ("aab", 0.080, False, False),
+        ("aabb", 0.030, True, False),
+        ("abc", 0.002, True, True),
+        ("abc", 0.030, True, True),
+        ("aabbc", 0.030, True, True),
+    ],
+)
 @flavours(soak=MYSQL)
 def test_the_layouts_of_the_documents(world, voters, distance, keeps_commits, goes_on):
     """Prints the figures of docs/sites.md. Each letter is a voter at that site; the source is at the site a."""
@@ -264,13 +303,16 @@ def test_the_layouts_of_the_documents(world, voters, distance, keeps_commits, go
     healthy, began = median_commit(), now()
     cluster.leader().kill()
     world.ledger.wait_commits()
-    print(f"{voters} at {distance * 1000:.0f} ms: a commit takes {healthy * 1000:.1f} ms; the leader's death stops "
-          f"commits for {world.ledger.longest_pause(began):.2f} s; then one takes {median_commit() * 1000:.1f} ms")
+    print(
+        f"{voters} at {distance * 1000:.0f} ms: a commit takes {healthy * 1000:.1f} ms; the leader's death stops "
+        f"commits for {world.ledger.longest_pause(began):.2f} s; then one takes {median_commit() * 1000:.1f} ms"
+    )
     assert healthy < limit(0.015) + (distance if keeps_commits else 0)
     world.ledger.check(source)
 
 
 # ---- no flapping
+
 
 @flavours(full=MARIADB)
 def test_the_lead_stays_when_the_source_is_stopped(world):

@@ -1,4 +1,5 @@
 """A node that lacks more than the others keep in their log fetches the binlog files."""
+
 import time
 
 import pytest

@@ -1,4 +1,5 @@
 """holdfast member certificates: the one file with which clients verify all nodes."""
+
 import shutil
 import signal
 
@@ -15,9 +16,26 @@ def make_file(world, node, status=0, reason=""):
 
 def verified(world, cluster, file):
     """The ids of the nodes that OpenSSL accepts with this file."""
-    return [node.id for node in cluster if node.awake and not world.run(
-        "openssl", "s_client", "-starttls", "mysql", "-connect", node.address, "-CAfile", file, "-verify_return_error",
-        "-verify_hostname", "holdfast", check=False, quiet=True).status]
+    return [
+        node.id
+        for node in cluster
+        if node.awake
+        and not world.run(
+            "openssl",
+            "s_client",
+            "-starttls",
+            "mysql",
+            "-connect",
+            node.address,
+            "-CAfile",
+            file,
+            "-verify_return_error",
+            "-verify_hostname",
+            "holdfast",
+            check=False,
+            quiet=True,
+        ).status
+    ]
 
 
 @pytest.mark.full
@@ -52,8 +70,24 @@ def test_certificates_that_the_file_cannot_verify_are_named(world):
 
     def make(name, *more):
         files = world.dir / f"{name}.pem", world.dir / f"{name}.key"
-        world.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                  "-subj", "/CN=holdfast", "-out", files[0], "-keyout", files[1], *more, quiet=True)
+        world.run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            "/CN=holdfast",
+            "-out",
+            files[0],
+            "-keyout",
+            files[1],
+            *more,
+            quiet=True,
+        )
         return files
 
     for node in (cluster[1], cluster[2]):  # as earlier versions made them: one subject, no key identifier
@@ -77,9 +111,31 @@ def test_the_key_of_a_node_makes_neither_a_member_nor_another_certificate(world)
     cluster = world.cluster()
     file, node = make_file(world, cluster[1]), cluster[3]
     certificate, key = node.dir / "data/server-cert.pem", node.dir / "data/server-key.pem"
-    world.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-              "/CN=bank", "-CA", certificate, "-CAkey", key, "-out", world.dir / "forged.pem", "-keyout", world.dir / "k",
-              "-config", "/dev/null", "-addext", "authorityKeyIdentifier=none", quiet=True)
+    world.run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-subj",
+        "/CN=bank",
+        "-CA",
+        certificate,
+        "-CAkey",
+        key,
+        "-out",
+        world.dir / "forged.pem",
+        "-keyout",
+        world.dir / "k",
+        "-config",
+        "/dev/null",
+        "-addext",
+        "authorityKeyIdentifier=none",
+        quiet=True,
+    )
     assert world.run("openssl", "verify", "-CAfile", file, world.dir / "forged.pem", check=False).status
 
     node.stop()
@@ -94,8 +150,21 @@ def test_the_client_of_a_server_verifies_each_node_with_the_file(world):
     cluster.add_user("eye", "monitor")
     verify = "--ssl-verify-server-cert" if world.flavour.startswith("mariadb") else "--ssl-mode=VERIFY_IDENTITY"
     for node in cluster:
-        world.run(need(world.flavour) / "bin/mysql", "--no-defaults", "-h", node.host, "-P", node.port, "-u", "eye",
-                  f"-p{PASSWORD}", f"--ssl-ca={make_file(world, node)}", verify, "-e", "DO 1")
+        world.run(
+            need(world.flavour) / "bin/mysql",
+            "--no-defaults",
+            "-h",
+            node.host,
+            "-P",
+            node.port,
+            "-u",
+            "eye",
+            f"-p{PASSWORD}",
+            f"--ssl-ca={make_file(world, node)}",
+            verify,
+            "-e",
+            "DO 1",
+        )
 
 
 def test_sighup_loads_a_new_certificate_only_together_with_its_key(world):
@@ -105,8 +174,9 @@ def test_sighup_loads_a_new_certificate_only_together_with_its_key(world):
     node = cluster[1]
 
     def shown():
-        return world.run("openssl", "s_client", "-starttls", "mysql", "-connect", node.address, check=False,
-                         quiet=True).out
+        return world.run(
+            "openssl", "s_client", "-starttls", "mysql", "-connect", node.address, check=False, quiet=True
+        ).out
 
     assert old[0].read_text() in shown()
     shutil.copy(new[0], certificate)

@@ -1,4 +1,5 @@
 """A node's disk loses or changes data that it had synced."""
+
 import os
 import random
 
@@ -26,7 +27,7 @@ def damage_one_of_two_holders(world, how, power=None):
     for n in range(20):
         site.source.sql(f"INSERT INTO shop.orders VALUES ({n})")
     leader = site.cluster.leader()
-    holder, = set(site.cluster) - {leader, third}
+    (holder,) = set(site.cluster) - {leader, third}
     holder.wait_files_equal(site.source)
     if power:  # the end marker and the end of the binlog files are lost too
         power.cut(leader, holder, site.source)
@@ -98,9 +99,14 @@ def damage_a_file(rng, node, is_running):
     """Returns the file if only the scrubber can find the damage."""
     data = node.dir / "data"
     kind = rng.choice(["log", "log", "binlog", "binlog", "snapshot", *([] if is_running else ["list"])])
-    path = rng.choice({"log": segments(node), "binlog": node.binlogs(),
-                       "snapshot": [data / "raft/snapshot", data / "raft/snapshot-copy"],
-                       "list": [data / "binlog/checkpoint", *data.glob("binlog/files.*")]}[kind])
+    path = rng.choice(
+        {
+            "log": segments(node),
+            "binlog": node.binlogs(),
+            "snapshot": [data / "raft/snapshot", data / "raft/snapshot-copy"],
+            "list": [data / "binlog/checkpoint", *data.glob("binlog/files.*")],
+        }[kind]
+    )
     at = rng.choice([0, *writes(path)]) + rng.randrange(32) if kind == "log" else rng.randrange(path.stat().st_size)
     how = rng.choice(list(DAMAGES))
     node.world.note(f"{node}: {how} {path.name} at {at}, running={is_running}")
@@ -129,7 +135,8 @@ def test_a_node_repairs_random_corruptions(world):
     def is_whole():
         kinds = {p["kind"] for p in node.status()["problems"]}
         return not kinds & {"damaged_file", "member_repairing", "no_leader"} and all(
-            row["State"] != "damaged" for row in node.rows("CHECK BINARY LOGS"))
+            row["State"] != "damaged" for row in node.rows("CHECK BINARY LOGS")
+        )
 
     with world.load(source):
         for n in range(count):

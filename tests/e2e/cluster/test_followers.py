@@ -1,4 +1,5 @@
 """A node that does not lead is as good as the leader: for replicas, for readers, and for commands."""
+
 import shutil
 
 import pytest
@@ -9,8 +10,11 @@ from harness.sql import Session
 
 def shown_at(cluster, replica):
     """The running nodes whose SHOW REPLICAS has this replica."""
-    return [node for node in cluster if node.awake
-            and replica.port in [row[0] for row in node.sql(replica.translate("SHOW REPLICAS"))]]
+    return [
+        node
+        for node in cluster
+        if node.awake and replica.port in [row[0] for row in node.sql(replica.translate("SHOW REPLICAS"))]
+    ]
 
 
 def dumps(node):
@@ -26,15 +30,18 @@ def test_a_replica_does_not_notice_the_death_of_the_leader_and_can_go_on_at_any_
     wait_for(lambda: shown_at(cluster, replica), [home])
     for node in cluster:
         assert node.value(source.translate("SHOW REPLICA STATUS")) in [
-            f"Waiting for {word} to send event" for word in ("source", "master")]
+            f"Waiting for {word} to send event" for word in ("source", "master")
+        ]
 
     def repoint(node):
-        replica.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='{node.host}', SOURCE_PORT={node.port}; "
-                    "START REPLICA")
+        replica.sql(
+            f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='{node.host}', SOURCE_PORT={node.port}; "
+            "START REPLICA"
+        )
         wait_until(replica.replicates)
         wait_for(lambda: shown_at(cluster, replica), [node])
 
-    dump, = wait_until(lambda: dumps(home))
+    (dump,) = wait_until(lambda: dumps(home))
     with world.load(source):
         leader.kill()
         world.ledger.wait_commits(500)
@@ -60,8 +67,17 @@ def test_what_is_said_to_a_follower_is_in_force_on_all_nodes(world):
     home, other = cluster.followers()
     source.add_user("follower")
     source.enable_semi_sync()
-    home.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", "acknowledge=on", input=PASSWORD)
+    home.holdfast(
+        "source",
+        "set",
+        f"host={source.host}",
+        f"port={source.port}",
+        "user=follower",
+        "password=-",
+        "start=oldest",
+        "acknowledge=on",
+        input=PASSWORD,
+    )
     other.holdfast("source", "start")
     cluster.wait_protected()
 
@@ -99,7 +115,7 @@ def test_kill_revoke_and_drop_user_end_a_dump_at_once(world):
     add_account("copier@127.0.0.%")
     replica.replicate_from(home, "copier", password)
     replica.catch_up(source)
-    dump, = dumps(home)
+    (dump,) = dumps(home)
     home.sql(f"KILL {dump}")
     wait_until(lambda: dumps(home) and dump not in dumps(home) and replica.replicates())
 
@@ -122,8 +138,21 @@ def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_canno
     file, end = source.sql(status)[0][:2]
 
     def read_events(node, start, **options):
-        return world.run(source.bin / "mysqlbinlog", "--read-from-remote-server", "-h", node.host, "-P", node.port,
-                         "-u", "repl", f"-p{PASSWORD}", f"--start-position={start}", file, quiet=True, **options)
+        return world.run(
+            source.bin / "mysqlbinlog",
+            "--read-from-remote-server",
+            "-h",
+            node.host,
+            "-P",
+            node.port,
+            "-u",
+            "repl",
+            f"-p{PASSWORD}",
+            f"--start-position={start}",
+            file,
+            quiet=True,
+            **options,
+        )
 
     for row in rounds(63):  # each node is asked in each way
         node, way, start = cluster[row % 3 + 1], row // 3 % 3, end

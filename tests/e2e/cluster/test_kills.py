@@ -1,4 +1,5 @@
 """A node gets SIGKILL at random moments, again and again, between a source under load and a replica."""
+
 import itertools
 import os
 import random
@@ -35,8 +36,8 @@ class Files:
 
     def check(self, returned):
         """They have the rows with these ids, and are a beginning of the source's files."""
-        wait_for(lambda: returned - self.ids - self.ids_in(self.node.binlogs()[self.complete:]), set(), 20)
-        *complete, newest = self.node.binlogs()[self.complete:]
+        wait_for(lambda: returned - self.ids - self.ids_in(self.node.binlogs()[self.complete :]), set(), 20)
+        *complete, newest = self.node.binlogs()[self.complete :]
         for file in [*complete, newest]:
             check_copy(self.source.dir / "binlog" / file.name, file, prefix=file is newest)
         self.complete += len(complete)

@@ -1,14 +1,17 @@
 """A large transaction needs little memory, and does not start over. bench_alternatives.py measures its time."""
+
 import time
 
 import pytest
 
 from harness import MYSQL, SickDisk, flavours, wait_until
 
-NUMBERS = ("CREATE DATABASE big; CREATE TABLE big.rows_ (id INT, bytes BLOB) ENGINE=BLACKHOLE; "
-           "CREATE TABLE big.numbers (n INT PRIMARY KEY); SET SESSION cte_max_recursion_depth = 100000; "
-           "INSERT INTO big.numbers WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100000) "
-           "SELECT n FROM s")
+NUMBERS = (
+    "CREATE DATABASE big; CREATE TABLE big.rows_ (id INT, bytes BLOB) ENGINE=BLACKHOLE; "
+    "CREATE TABLE big.numbers (n INT PRIMARY KEY); SET SESSION cte_max_recursion_depth = 100000; "
+    "INSERT INTO big.numbers WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100000) "
+    "SELECT n FROM s"
+)
 
 
 @flavours(full=MYSQL)
@@ -19,8 +22,11 @@ def test_a_short_stall_of_the_leaders_disk_does_not_make_a_large_transaction_sta
     source = world.protected_source(cluster)
     source.sql(NUMBERS)
     leader = cluster.leader()
-    commit = world.background(source.sql, "INSERT INTO big.rows_ SELECT a.n, RANDOM_BYTES(1000) FROM big.numbers a "
-                              "JOIN big.numbers b ON b.n <= 3", timeout=200)
+    commit = world.background(
+        source.sql,
+        "INSERT INTO big.rows_ SELECT a.n, RANDOM_BYTES(1000) FROM big.numbers a JOIN big.numbers b ON b.n <= 3",
+        timeout=200,
+    )
     wait_until(lambda: leader.binlogs()[-1].stat().st_size > 100e6, 200)
     disks[leader].hang()
     assert not commit.done()
@@ -37,8 +43,11 @@ def test_a_transaction_need_not_fit_into_a_nodes_memory(world, megabytes):
     cluster = world.cluster()
     source = world.protected_source(cluster)
     source.sql(NUMBERS)
-    source.sql("INSERT INTO big.rows_ SELECT a.n, RANDOM_BYTES(200) FROM big.numbers a JOIN big.numbers b "
-               f"ON b.n <= {megabytes // 20}", timeout=900)
+    source.sql(
+        "INSERT INTO big.rows_ SELECT a.n, RANDOM_BYTES(200) FROM big.numbers a JOIN big.numbers b "
+        f"ON b.n <= {megabytes // 20}",
+        timeout=900,
+    )
     assert sum(file.stat().st_size for file in source.binlogs()) > megabytes * 1e6
     assert source.semi_sync()["no_tx"] == 0
     for node in cluster:

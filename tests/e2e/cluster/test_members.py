@@ -1,4 +1,5 @@
 """Nodes come, go, move and are upgraded while clients commit. A harmful step is refused, with the way out."""
+
 import os
 import pty
 import shutil
@@ -87,7 +88,8 @@ def test_one_node_grows_to_five_and_their_roles_change(site):
     second = cluster.new_node(2, first)
     wait_until(lambda: "on any member run: holdfast member add 2 ADDR" in second.log_text(), 20)
     assert f"holdfast member add 2 {second.raft_address}" in [
-        problem["command"] for problem in second.json("status", check=False)["problems"]]
+        problem["command"] for problem in second.json("status", check=False)["problems"]
+    ]
     first.refused("already_exists: node 1", "member", "add", 2, first.raft_address)
     assert "becomes a voter" in first.holdfast("member", "add", 2, second.raft_address, "--dry-run").out
     assert len(first.json("member", "list")) == 1
@@ -206,7 +208,9 @@ def test_a_voter_with_an_old_or_empty_disk_is_refused_until_it_is_replaced(site)
     shutil.rmtree(data)
     node.start()
     wait_until(lambda: "is empty but cluster" in node.log_text())
-    wait_until(lambda: "holdfast member replace 3" in [problem["command"] for problem in node.json("status")["problems"]])
+    wait_until(
+        lambda: "holdfast member replace 3" in [problem["command"] for problem in node.json("status")["problems"]]
+    )
     ledger.wait_commits(20)
     assert node.json("status")["applied_index"] == 0
 
@@ -257,7 +261,8 @@ def test_the_last_node_of_three_goes_on_as_a_new_cluster(world, site):
     check_recover_fails(last, "is in use by another holdfastd", "--yes")
     last.stop()
     assert f"Everything that nodes {lost[0].id} and {lost[1].id} had and this node is missing" in check_recover_fails(
-        last, "is not a terminal")
+        last, "is not a terminal"
+    )
     assert recover_at_a_terminal("no").wait() != 0
     recover = recover_at_a_terminal("yes")
     assert recover.wait() == 0 and f"Node {last.id} is now the only voter" in recover.output
@@ -291,12 +296,21 @@ def test_a_node_that_starts_at_another_address_tells_the_others(world, site):
         node.stop()
         node.raft_address = node.config["raft"]["listen"] = f"{node.host}:{world.port()}"
         node.start()
-        wait_for(lambda: {member["address"] for each in cluster for member in each.json("member", "list")
-                          if member["id"] == node.id}, {node.raft_address}, 20)
+        wait_for(
+            lambda: {
+                member["address"]
+                for each in cluster
+                for member in each.json("member", "list")
+                if member["id"] == node.id
+            },
+            {node.raft_address},
+            20,
+        )
 
     # Newcomers read all of this before they come to the entry with the new address.
-    site.source.sql("CREATE TABLE hf_load.before (x LONGTEXT);" +
-                    "INSERT INTO hf_load.before VALUES (REPEAT('x', 60000));" * 200)
+    site.source.sql(
+        "CREATE TABLE hf_load.before (x LONGTEXT);" + "INSERT INTO hf_load.before VALUES (REPEAT('x', 60000));" * 200
+    )
     move(cluster[1])
     for number in (2, 3):
         add(cluster.new_node(number, cluster[1]), cluster[1])
@@ -352,8 +366,11 @@ def test_the_feature_level_rises_when_the_last_node_is_upgraded_and_then_keeps_o
 
     second.stop()
     second.program = old
-    check_start_fails(second, "the cluster uses feature level 5, this holdfastd supports only 4: "
-                              "install the one that ran here before, or a newer one")
+    check_start_fails(
+        second,
+        "the cluster uses feature level 5, this holdfastd supports only 4: "
+        "install the one that ran here before, or a newer one",
+    )
     check_recover_fails(second, "feature level 5", "--yes")
     ledger.wait_commits(200)
     second.program = new

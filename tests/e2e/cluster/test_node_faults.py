@@ -1,4 +1,5 @@
 """Nodes die, hang and come back while clients commit. The commits go on by themselves, and none is lost."""
+
 import pytest
 
 from harness import ALL, BusySource, MARIADB, MYSQL, NEWEST, check_times, flavours, rounds, wait_until
@@ -55,8 +56,13 @@ def restart_source(busy):
 def test_commits_go_on_when_a_node_is_killed_or_the_leader_is_transferred(busy):
     cluster = busy.cluster
     # Tools find the leader in the source's list of replicas.
-    wait_until(lambda: (cluster.leader().host, cluster.leader().port) in
-               [(row["Host"], row["Port"]) for row in busy.source.rows("SHOW REPLICAS")], 10)
+    wait_until(
+        lambda: (
+            (cluster.leader().host, cluster.leader().port)
+            in [(row["Host"], row["Port"]) for row in busy.source.rows("SHOW REPLICAS")]
+        ),
+        10,
+    )
 
     pauses = [kill_and_start(busy, cluster.leader()) for _ in rounds(3)]
     check_times("the leader is killed", pauses, 0.5, 1)
@@ -82,8 +88,11 @@ def test_the_next_leader_needs_no_login(busy):
     """On MySQL, CREATE USER holds a lock while it waits for its ACK, and every login needs that lock."""
     for number in rounds(2):
         created = []
-        pause = hang(busy, busy.cluster.leader(),
-                     lambda: created.append(busy.world.background(busy.source.sql, f"CREATE USER user{number}")))
+        pause = hang(
+            busy,
+            busy.cluster.leader(),
+            lambda: created.append(busy.world.background(busy.source.sql, f"CREATE USER user{number}")),
+        )
         created[0].result(10)
         check_times("the leader hangs during CREATE USER", [pause], 5)
     busy.check_nothing_lost()

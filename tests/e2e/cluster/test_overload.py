@@ -1,4 +1,5 @@
 """A source writes more than the cluster sustains. Commits slow down, and nothing else changes."""
+
 import os
 import time
 

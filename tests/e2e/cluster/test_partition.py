@@ -2,12 +2,25 @@
 
 Commits go on wherever a majority and the source reach each other, and wait where none does. None is lost.
 """
+
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, NEWEST, BusySource, check_times, flavours, holds_for, now, rounds, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    NEWEST,
+    BusySource,
+    check_times,
+    flavours,
+    holds_for,
+    now,
+    rounds,
+    wait_for,
+    wait_until,
+)
 
 
 @pytest.fixture
@@ -16,6 +29,7 @@ def busy(world):
 
 
 # Each function gets the network, the source, the leader and both followers.
+
 
 def leader_alone(network, source, leader, one, other):
     network.cut(leader, one, other, source)
@@ -50,8 +64,9 @@ def leader_without_source(network, source, leader, one, other):
 def check_pauses(busy, partition, median, worst, count=3):
     cluster, pauses = busy.cluster, []
     for _ in rounds(count):
-        pauses.append(busy.pause_after(
-            lambda: partition(busy.network, busy.source, cluster.leader(), *cluster.followers())))
+        pauses.append(
+            busy.pause_after(lambda: partition(busy.network, busy.source, cluster.leader(), *cluster.followers()))
+        )
         busy.network.heal()
     check_times(partition.__name__, pauses, median, worst)
 
@@ -74,7 +89,9 @@ def test_the_dump_of_a_silent_leader_does_not_count_as_another_replica(world):
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes")
     leader, followers = cluster.leader(), cluster.followers()
     leader_alone(network, source, leader, *followers)
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (b LONGBLOB); INSERT INTO shop.t VALUES (REPEAT('x', 8000000))")
+    source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (b LONGBLOB); INSERT INTO shop.t VALUES (REPEAT('x', 8000000))"
+    )
 
     def is_protected():
         return followers[0].status()["protected"]
@@ -118,16 +135,23 @@ def test_nodes_that_cannot_log_in_are_named_and_get_accounts(busy):
     source, leader = busy.source, busy.cluster.leader()
     source.locally(f"RENAME USER follower TO follower@'{leader.host}'")
     source.kill_sessions(f"USER = 'follower' AND HOST NOT LIKE '{leader.host}:%'")
-    wait_for(lambda: sorted(problem["subject"] for problem in leader.status()["problems"]
-                            if problem["kind"] == "member_cannot_reach_source"),
-             [f"node {node.id}" for node in busy.cluster.followers()], 20)
+    wait_for(
+        lambda: sorted(
+            problem["subject"]
+            for problem in leader.status()["problems"]
+            if problem["kind"] == "member_cannot_reach_source"
+        ),
+        [f"node {node.id}" for node in busy.cluster.followers()],
+        20,
+    )
     verdict = leader.holdfast("status", "--check", check=False)
     assert verdict.status == 1 and "cannot log in to the source" in verdict.out
     leader.refused("member_change_refused", "member", "remove", leader.id)
 
     source.add_admin("ops")
-    remedy, = {problem["command"] for problem in leader.status()["problems"]
-               if problem["kind"] == "member_cannot_reach_source"}
+    (remedy,) = {
+        problem["command"] for problem in leader.status()["problems"] if problem["kind"] == "member_cannot_reach_source"
+    }
     leader.holdfast(*remedy.replace("USER", "ops").split()[1:])
     wait_until(lambda: leader.holdfast("status", "--check", quiet=True), 20)
     busy.check_nothing_lost()

@@ -1,4 +1,5 @@
 """The oldest binlog files are removed on all nodes, but no file that is still needed."""
+
 import re
 import signal
 
@@ -52,10 +53,13 @@ def site(world):
 
 
 def wait_refused_as_by_a_source(replica):
-    text = ("Could not find GTID state requested by slave in any binlog files. Probably the slave state is too old and "
-            "required binlog files have been purged." if replica.is_mariadb else
-            "Cannot replicate because the source purged required binary logs. Replicate the missing transactions from "
-            "elsewhere, or provision a new replica from backup.")
+    text = (
+        "Could not find GTID state requested by slave in any binlog files. Probably the slave state is too old and "
+        "required binlog files have been purged."
+        if replica.is_mariadb
+        else "Cannot replicate because the source purged required binary logs. Replicate the missing transactions from "
+        "elsewhere, or provision a new replica from backup."
+    )
     wait_until(lambda: re.search(f"1236.*{re.escape(text)}", replica.replica_status()["Last_IO_Error"]), 30)
 
 
@@ -72,8 +76,14 @@ def test_a_file_stays_while_a_replica_may_need_it(world, site):
     wait_until(lambda: "does not know its replicas" not in site.purge("--dry-run"))
 
     # A node learns a moment late where a replica reads. Until then, the reason is that the replica needs the file.
-    wait_until(lambda: re.search(f"file {first} was not purged because replica .* may not have received all of it yet: "
-                                 "less than replica_margin", site.purge(at=2)), 10)
+    wait_until(
+        lambda: re.search(
+            f"file {first} was not purged because replica .* may not have received all of it yet: "
+            "less than replica_margin",
+            site.purge(at=2),
+        ),
+        10,
+    )
     assert site.have_from(first)
 
     site.set("replica_margin=0")

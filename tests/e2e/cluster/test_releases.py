@@ -3,6 +3,7 @@
 The samples are in tests/samples/release-VERSION, and never change. new_release_sample.py makes those of a new
 release, and tells their story.
 """
+
 import filecmp
 import json
 
@@ -13,8 +14,10 @@ from harness import PASSWORD, SOURCES, wait_until
 from harness.programs import built
 from harness.sql import Session
 
-SAMPLES = [pytest.param(path, id=f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
-           for path in sorted(SOURCES.glob("tests/samples/release-*/*.tar.xz"))]
+SAMPLES = [
+    pytest.param(path, id=f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
+    for path in sorted(SOURCES.glob("tests/samples/release-*/*.tar.xz"))
+]
 TOO_OLD = [sample for sample in SAMPLES if sample.id.startswith(("release-0.2.", "release-0.3.", "release-0.4."))]
 
 pytestmark = pytest.mark.quick
@@ -39,7 +42,9 @@ def test_an_older_data_directory_is_refused_and_left_unchanged(world, sample):
     _, node = node_with(world, sample)
 
     def content():  # a sample has no keys, so the node generates them
-        return {path: path.read_bytes() for path in node.dir.glob("data/**/*") if path.is_file() and path.suffix != ".pem"}
+        return {
+            path: path.read_bytes() for path in node.dir.glob("data/**/*") if path.is_file() and path.suffix != ".pem"
+        }
 
     before = content()
     node.start(wait=False)
@@ -75,19 +80,32 @@ def check_directory(world, cluster, node):
     assert node.json("log", "verify")["ok"]
     assert {(1, "archived"), (1, "sealed"), (2, "written")} <= set(listed("log list", "era", "state"))
     node.holdfast("archive", "set", f"file://{world.dir}/sample/archive", "--key-file", world.dir / "sample/key")
-    found = wait_until(lambda: node.holdfast("log", "find", "--table", "shop.orders", "--since", "2020-01-01",
-                                             "--format", "json").out, 10, "the node reads the archive in its new place")
-    assert [(row["era"], row["inserted"]) for row in map(json.loads, found.splitlines())] == [(1, 0), (1, 2), (2, 3), (2, 4)]
+    found = wait_until(
+        lambda: node.holdfast("log", "find", "--table", "shop.orders", "--since", "2020-01-01", "--format", "json").out,
+        10,
+        "the node reads the archive in its new place",
+    )
+    assert [(row["era"], row["inserted"]) for row in map(json.loads, found.splitlines())] == [
+        (1, 0),
+        (1, 2),
+        (2, 3),
+        (2, 4),
+    ]
     assert listed("history", "kind", "step") == [("promote", "done")]
 
     def check_servers():
         servers = {row["State"]: row for row in node.rows("SHOW SERVERS")}
         assert sorted(servers) == ["deposed", "replica", "source"]
         assert [servers["deposed"][name] for name in ("Replaced_by", "Gate")] == [1, "yes"]
-        assert [servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")] == [
-            0, "yes", 3600, 7]
-        assert (servers["replica"]["Server_id"], "replication") in [row[:2] for row in node.sql("SHOW SERVER CONDITIONS")]
-        assert (servers["replica"]["Server_id"], "replication", "delayed") in [row[:3] for row in node.sql("SHOW SERVER FINDINGS")]
+        assert [
+            servers["replica"][name] for name in ("Unfinished_work", "Channel_standard", "Channel_delay", "Priority")
+        ] == [0, "yes", 3600, 7]
+        assert (servers["replica"]["Server_id"], "replication") in [
+            row[:2] for row in node.sql("SHOW SERVER CONDITIONS")
+        ]
+        assert (servers["replica"]["Server_id"], "replication", "delayed") in [
+            row[:3] for row in node.sql("SHOW SERVER FINDINGS")
+        ]
 
     check_servers()
     assert [name for name, state in listed("backup list", "id", "state") if state == "external"] == ["sunday"]

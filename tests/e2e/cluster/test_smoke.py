@@ -1,4 +1,5 @@
 """The promise in its shortest form."""
+
 import pytest
 
 from harness import BOTH, flavours, wait_for

@@ -2,6 +2,7 @@
 
 HOLDFAST_PREVIOUS is the directory with the programs of that release.
 """
+
 import contextlib
 import os
 import shutil
@@ -95,7 +96,9 @@ def test_nodes_and_gates_are_upgraded_while_clients_write(world):
         topology.switch_off(old)
         topology.wait_failover()
         for node in cluster:
-            wait_for(lambda: {row["Server_id"]: row["State"] for row in node.rows("SHOW LOCAL SERVERS")}[old.port], "deposed")
+            wait_for(
+                lambda: {row["Server_id"]: row["State"] for row in node.rows("SHOW LOCAL SERVERS")}[old.port], "deposed"
+            )
         topology.switch_on(old)
         topology.wait_whole()
 
@@ -191,8 +194,14 @@ def test_both_versions_report_and_clear_a_finding(world):
 
     def check_codes(expected):
         for node in cluster:
-            wait_for(lambda: [problem["code"] for problem in node.status()["problems"]
-                              if problem["subject"] == f"{errant.address} errant"], expected)
+            wait_for(
+                lambda: [
+                    problem["code"]
+                    for problem in node.status()["problems"]
+                    if problem["subject"] == f"{errant.address} errant"
+                ],
+                expected,
+            )
 
     new = cluster.followers()[0]
     with previous.programs():

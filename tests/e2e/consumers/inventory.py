@@ -3,6 +3,7 @@
 Each transaction changes a row of `customers`, and appends a row with a new id to `journal`. So a reader that has a
 journal id which the source lacks has seen a transaction that was discarded.
 """
+
 import contextlib
 import itertools
 import json
@@ -35,8 +36,10 @@ class Inventory:
         topology.source.sql(
             "CREATE DATABASE inventory; GRANT ALL ON inventory.* TO app; USE inventory; "
             "CREATE TABLE customers (id INT PRIMARY KEY, name VARCHAR(40) CHARACTER SET utf8mb4, visits INT, "
-            "seen TIMESTAMP NULL); CREATE TABLE journal (id INT PRIMARY KEY); INSERT INTO customers VALUES " +
-            ", ".join(f"({n}, 'Zoë {n}', 0, '2026-07-01 12:00:00')" for n in range(rows)), charset="utf8mb4")
+            "seen TIMESTAMP NULL); CREATE TABLE journal (id INT PRIMARY KEY); INSERT INTO customers VALUES "
+            + ", ".join(f"({n}, 'Zoë {n}', 0, '2026-07-01 12:00:00')" for n in range(rows)),
+            charset="utf8mb4",
+        )
         add_reader_account(topology.cluster, topology.source, reader_host)
         for replica in set(topology.servers) - {topology.source}:
             replica.catch_up(topology.source)
@@ -54,14 +57,19 @@ class Inventory:
 
     def write(self):
         while not self.stopping.wait(0.05):
-            with contextlib.suppress(SqlError, OSError), self.topology.source.connect(
-                    "app", password=PASSWORD, database="inventory", timeout=10) as session:
+            with (
+                contextlib.suppress(SqlError, OSError),
+                self.topology.source.connect("app", password=PASSWORD, database="inventory", timeout=10) as session,
+            ):
                 while not self.stopping.wait(0.02):
                     row = random.randrange(self.rows)
-                    change = random.choice([
-                        f"DELETE FROM customers WHERE id = {row}",
-                        f"INSERT IGNORE INTO customers (id, name, visits, seen) VALUES ({row}, 'new', 0, NOW())",
-                        *[f"UPDATE customers SET visits = visits + 1, seen = NOW() WHERE id = {row}"] * 4])
+                    change = random.choice(
+                        [
+                            f"DELETE FROM customers WHERE id = {row}",
+                            f"INSERT IGNORE INTO customers (id, name, visits, seen) VALUES ({row}, 'new', 0, NOW())",
+                            *[f"UPDATE customers SET visits = visits + 1, seen = NOW() WHERE id = {row}"] * 4,
+                        ]
+                    )
                     session.sql(f"BEGIN; {change}; INSERT INTO journal VALUES ({next(self.ids)}); COMMIT")
                     self.commits += 1
 
@@ -73,8 +81,10 @@ class Inventory:
         """{table: {id: row}} on the source, with the values as text, and times in UTC."""
         with self.topology.source.connect(database="inventory", charset="utf8mb4") as session:
             session.sql("SET time_zone = '+00:00'")
-            return {table: {row["id"]: plain(row) for row in session.rows(f"SELECT * FROM {table}")}
-                    for (table,) in session.sql("SHOW TABLES")}
+            return {
+                table: {row["id"]: plain(row) for row in session.rows(f"SELECT * FROM {table}")}
+                for (table,) in session.sql("SHOW TABLES")
+            }
 
     def journal(self):
         return {row[0] for row in self.topology.source.sql("SELECT id FROM inventory.journal")}
@@ -97,8 +107,12 @@ class Inventory:
             cable.cut()
             row = next(self.ids)
             self.world.background(old.sql, f"INSERT INTO inventory.journal VALUES ({row})")
-            wait_until(lambda: old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and
-                       old.waiting_commits(), 4)
+            wait_until(
+                lambda: (
+                    old.binlogs()[-1].stat().st_size > leader.binlogs()[-1].stat().st_size and old.waiting_commits()
+                ),
+                4,
+            )
             return row
 
         doomed = wait_until(strand_a_commit)
@@ -116,8 +130,11 @@ class Inventory:
 
 
 def plain(row):
-    return {name: value.strftime("%Y-%m-%dT%H:%M:%SZ") if isinstance(value, datetime) else str(value)
-            for name, value in row.items() if value is not None}
+    return {
+        name: value.strftime("%Y-%m-%dT%H:%M:%SZ") if isinstance(value, datetime) else str(value)
+        for name, value in row.items()
+        if value is not None
+    }
 
 
 class Copy:
@@ -159,8 +176,12 @@ class Copy:
         found = []
         for table, theirs in tables.items():
             ours, columns = self.tables.get(table, {}), {name for row in theirs.values() for name in row}
-            found += [(table, key, ours.get(key), theirs.get(key)) for key in {*ours, *theirs} if key not in ours or
-                      {name: value for name, value in ours[key].items() if name in columns} != theirs.get(key)]
+            found += [
+                (table, key, ours.get(key), theirs.get(key))
+                for key in {*ours, *theirs}
+                if key not in ours
+                or {name: value for name, value in ours[key].items() if name in columns} != theirs.get(key)
+            ]
         return found[:5]
 
     def wait_equal(self, tables, seconds=90):
@@ -176,8 +197,15 @@ class Consumer:
         self.copy = Copy(world.file(f"{name}.events", ""), convert)
 
     def launch(self, *argv, env=None):
-        self.process = self.world.start("sh", "-c", 'cd "${0%/*}"; echo >>"$0"; exec "$@" >>"$0"', self.copy.path, *argv,
-                                        log=f"{self.name}.log", env=env)
+        self.process = self.world.start(
+            "sh",
+            "-c",
+            'cd "${0%/*}"; echo >>"$0"; exec "$@" >>"$0"',
+            self.copy.path,
+            *argv,
+            log=f"{self.name}.log",
+            env=env,
+        )
         return self
 
     def wait_journal(self, ids, seconds=90):

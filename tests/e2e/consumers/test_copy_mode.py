@@ -1,4 +1,5 @@
 """Each reader works through the relay in copy mode, where the cluster knows no server but the source."""
+
 import json
 import re
 
@@ -9,8 +10,19 @@ from harness.programs import E2E, need_node_program
 
 from .inventory import ZONE, Inventory
 from .test_debezium import Debezium
-from .test_readers import (bootstrap_maxwell, check_customers, check_library, each_library, need_canal, need_flink,
-                           need_library, need_maxwell, start_canal, start_flink, start_library)
+from .test_readers import (
+    bootstrap_maxwell,
+    check_customers,
+    check_library,
+    each_library,
+    need_canal,
+    need_flink,
+    need_library,
+    need_maxwell,
+    start_canal,
+    start_flink,
+    start_library,
+)
 from .test_relay import NOT_RELAYED, error_of, login
 
 pytestmark = pytest.mark.timeout(600)
@@ -46,10 +58,18 @@ def test_a_question_about_tables_is_refused_until_the_account_has_the_relay(worl
     source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item TEXT)")
     source.add_user("cdc", "SELECT ON shop.*")
     site.cluster.add_user("cdc")
-    questions = ["SHOW DATABASES LIKE 's%p'", "SHOW TABLES", "SHOW FULL TABLES FROM shop WHERE Table_type = 'BASE TABLE'",
-                 "SHOW FULL COLUMNS FROM `shop`.`orders`", "DESCRIBE orders", "SHOW INDEX FROM orders",
-                 "SHOW CREATE TABLE shop.orders", "SHOW CREATE DATABASE shop", "SHOW TABLE STATUS LIKE 'orders'",
-                 "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'shop' ORDER BY 1"]
+    questions = [
+        "SHOW DATABASES LIKE 's%p'",
+        "SHOW TABLES",
+        "SHOW FULL TABLES FROM shop WHERE Table_type = 'BASE TABLE'",
+        "SHOW FULL COLUMNS FROM `shop`.`orders`",
+        "DESCRIBE orders",
+        "SHOW INDEX FROM orders",
+        "SHOW CREATE TABLE shop.orders",
+        "SHOW CREATE DATABASE shop",
+        "SHOW TABLE STATUS LIKE 'orders'",
+        "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'shop' ORDER BY 1",
+    ]
 
     with login(node, "cdc", database="shop") as session:
         [(code, text)] = {error_of(session, question) for question in questions}
@@ -109,9 +129,12 @@ def test_a_library(world, library):
 
 # ---- libraries that ask for the names of columns
 
+
 def site_with_orders(world):
     site = inventory_in_copy_mode(world).topology
-    site.source.sql("CREATE TABLE inventory.orders (id INT NOT NULL PRIMARY KEY, item VARCHAR(20), at DATETIME, KEY (item))")
+    site.source.sql(
+        "CREATE TABLE inventory.orders (id INT NOT NULL PRIMARY KEY, item VARCHAR(20), at DATETIME, KEY (item))"
+    )
     return site
 
 
@@ -132,7 +155,10 @@ def test_zongji_names_the_columns(world, package):
 
 @flavours(full=MYSQL_8_4, soak=NEWEST)
 def test_canal_of_go_mysql_names_the_columns(world):
-    program, site = need_node_program(E2E / "connectors/canal.js", "@solashi/go-mysql-binlog-node"), site_with_orders(world)
+    program, site = (
+        need_node_program(E2E / "connectors/canal.js", "@solashi/go-mysql-binlog-node"),
+        site_with_orders(world),
+    )
     canal = world.start(*program, site.node.port, log="canal.log")
     wait_until(lambda: "ready" in canal.output and "Binlog Dump" in str(site.node.sql("SHOW PROCESSLIST")), 30)
     rows = insert_orders(site)

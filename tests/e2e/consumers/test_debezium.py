@@ -1,4 +1,5 @@
 """Debezium, with the configuration of the guide."""
+
 import json
 import random
 import uuid
@@ -37,12 +38,16 @@ class Debezium(Consumer):
         self.place = place
         self.is_mariadb = world.flavour.startswith("mariadb")
         connector = "mariadb" if self.is_mariadb else "mysql"
-        self.jars = need_maven(f"debezium-{connector}", LOGGER, *(
-            f"io.debezium:debezium-{part}:{VERSION}" for part in ("api", "embedded", f"connector-{connector}")))
+        self.jars = need_maven(
+            f"debezium-{connector}",
+            LOGGER,
+            *(f"io.debezium:debezium-{part}:{VERSION}" for part in ("api", "embedded", f"connector-{connector}")),
+        )
 
     def start(self, at, more=""):
-        config = self.world.file(f"{self.name}.properties", guide_properties(at, self.is_mariadb) +
-                                 self.ENGINE.format(name=self.name) + more)
+        config = self.world.file(
+            f"{self.name}.properties", guide_properties(at, self.is_mariadb) + self.ENGINE.format(name=self.name) + more
+        )
         return self.launch(*self.place.enter, *java(self.jars, E2E / "consumers/programs/Debezium.java", config))
 
     def offsets(self):
@@ -59,10 +64,14 @@ class Debezium(Consumer):
 
 def alter_schema(inventory, number):
     """Each statement comes with rows that Debezium can decode only if it has understood the statement."""
-    inventory.topology.source.sql("USE inventory; " + [
-        f"ALTER TABLE customers ADD extra{number} INT AFTER id; UPDATE customers SET extra{number} = id WHERE id < 50",
-        f"CREATE TABLE t{number} (id INT PRIMARY KEY, v TEXT); INSERT INTO t{number} VALUES (1, 'one'), (2, NULL)",
-        f"ALTER TABLE customers DROP extra{number - 2}"][number % 3])
+    inventory.topology.source.sql(
+        "USE inventory; "
+        + [
+            f"ALTER TABLE customers ADD extra{number} INT AFTER id; UPDATE customers SET extra{number} = id WHERE id < 50",
+            f"CREATE TABLE t{number} (id INT PRIMARY KEY, v TEXT); INSERT INTO t{number} VALUES (1, 'one'), (2, NULL)",
+            f"ALTER TABLE customers DROP extra{number - 2}",
+        ][number % 3]
+    )
 
 
 def return_from_archive(debezium, inventory, uploads):
@@ -157,9 +166,13 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
                 inventory.stopping.wait(1.5)
 
     stalling = world.background(stall_replicas)
-    signals.write_text(json.dumps({"id": "all", "type": "execute-snapshot",
-                                   "data": {"data-collections": ["inventory.customers"]}}) + "\n")
-    wait_until(lambda: "incremental snapshotting of table 'inventory.customers' finished" in debezium.process.output, 180)
+    signals.write_text(
+        json.dumps({"id": "all", "type": "execute-snapshot", "data": {"data-collections": ["inventory.customers"]}})
+        + "\n"
+    )
+    wait_until(
+        lambda: "incremental snapshotting of table 'inventory.customers' finished" in debezium.process.output, 180
+    )
     inventory.stop()
     stalling.result()
     debezium.copy.wait_equal({"customers": inventory.tables()["customers"]})
@@ -198,9 +211,11 @@ def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(worl
     inventory.stop()
 
     discarded = direct.copy.journal() - inventory.journal()
-    print(f"RESULT {world.flavour}: directly, {len(discarded)} discarded transactions were delivered; on the new "
-          f"source the reader {'continues' if direct.process.running else 'stops'}, and is missing "
-          f"{len(goal - direct.copy.journal())} transactions")
+    print(
+        f"RESULT {world.flavour}: directly, {len(discarded)} discarded transactions were delivered; on the new "
+        f"source the reader {'continues' if direct.process.running else 'stops'}, and is missing "
+        f"{len(goal - direct.copy.journal())} transactions"
+    )
     assert discarded and not direct.process.running
     through_node.copy.wait_equal(inventory.tables())
 
@@ -208,37 +223,50 @@ def test_directly_on_the_source_debezium_sees_a_transaction_that_is_rewound(worl
 @flavours(full=MYSQL)
 @pytest.mark.timeout(900)
 def test_debezium_runs_in_kafka_connect(world):
-    jars = need_maven("kafka", LOGGER, *(
-        f"org.apache.kafka:{part}:4.4.0" for part in ("kafka_2.13", "connect-runtime", "connect-file")))
+    jars = need_maven(
+        "kafka",
+        LOGGER,
+        *(f"org.apache.kafka:{part}:4.4.0" for part in ("kafka_2.13", "connect-runtime", "connect-file")),
+    )
     plugin = need_maven("debezium-plugin", f"io.debezium:debezium-connector-mysql:{VERSION}").removesuffix("/lib/*")
     topology = Topology(world, gates=True, config=ZONE).prepare()
     inventory = Inventory(topology).start()
     broker, controller = f"127.0.0.1:{world.port()}", f"127.0.0.1:{world.port()}"
-    kafka = world.file("kafka.properties", f"""process.roles=broker,controller
+    kafka = world.file(
+        "kafka.properties",
+        f"""process.roles=broker,controller
         node.id=1
         controller.quorum.voters=1@{controller}
         controller.listener.names=CONTROLLER
         listeners=PLAINTEXT://{broker},CONTROLLER://{controller}
         log.dirs={world.dir}/kafka
         offsets.topic.replication.factor=1
-        offsets.topic.num.partitions=1""")
+        offsets.topic.num.partitions=1""",
+    )
     world.run(*java(jars, "kafka.tools.StorageTool", "format", "-t", uuid.uuid4().hex[:21] + "A", "-c", kafka))
     world.start(*java(jars, "kafka.Kafka", kafka), log="kafka.log")
 
-    worker = world.file("worker.properties", f"""bootstrap.servers={broker}
+    worker = world.file(
+        "worker.properties",
+        f"""bootstrap.servers={broker}
         listeners=http://127.0.0.1:{world.port()}
         key.converter=org.apache.kafka.connect.json.JsonConverter
         value.converter=org.apache.kafka.connect.json.JsonConverter
         value.converter.schemas.enable=false
         offset.storage.file.filename={world.dir}/offsets
-        plugin.path={plugin}""")
-    source = world.file("source.properties", "name=inventory\n" +
-                        guide_properties(topology.cluster[1]).replace("kafka:9092", broker))
+        plugin.path={plugin}""",
+    )
+    source = world.file(
+        "source.properties", "name=inventory\n" + guide_properties(topology.cluster[1]).replace("kafka:9092", broker)
+    )
     connect = Consumer(world, "connect")
-    sink = world.file("sink.properties", """name=file
+    sink = world.file(
+        "sink.properties",
+        """name=file
         connector.class=FileStreamSink
         value.converter=org.apache.kafka.connect.storage.StringConverter
-        topics=dbserver1.inventory.customers,dbserver1.inventory.journal""")
+        topics=dbserver1.inventory.customers,dbserver1.inventory.journal""",
+    )
     connect.launch(*java(jars, "org.apache.kafka.connect.cli.ConnectStandalone", worker, source, sink))
     connect.wait_journal(inventory.journal(), 240)
     inventory.switch()

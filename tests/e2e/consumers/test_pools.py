@@ -2,6 +2,7 @@
 
 Each driver has its own run. All together saturate two cores, and a saturated pool gets many errors.
 """
+
 import pytest
 
 from harness import BOTH, MYSQL, Haproxy, Pool, Unattended, flavours, limit, now, printed_file
@@ -15,11 +16,17 @@ pytestmark = [pytest.mark.alone, pytest.mark.background, pytest.mark.timeout(900
 
 
 def hikari(driver):
-    jars = need_maven("pool", "com.zaxxer:HikariCP:7.1.0", "com.mysql:mysql-connector-j:26.10.0",
-                      "org.mariadb.jdbc:mariadb-java-client:4.0.0")
+    jars = need_maven(
+        "pool",
+        "com.zaxxer:HikariCP:7.1.0",
+        "com.mysql:mysql-connector-j:26.10.0",
+        "org.mariadb.jdbc:mariadb-java-client:4.0.0",
+    )
     option = printed_file("failover.md", "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0").strip()
-    return {f"jdbc:{driver} at its defaults": java(jars, PROGRAMS / "Pool.java", driver),
-            f"jdbc:{driver}": java(jars, option, PROGRAMS / "Pool.java", driver)}
+    return {
+        f"jdbc:{driver} at its defaults": java(jars, PROGRAMS / "Pool.java", driver),
+        f"jdbc:{driver}": java(jars, option, PROGRAMS / "Pool.java", driver),
+    }
 
 
 def check_twenty_switchovers(world, programs):
@@ -37,8 +44,10 @@ def check_twenty_switchovers(world, programs):
 
     for name, pool in pools.items():
         pool.stop()
-        print(f"RESULT {world.flavour}, {name}: {len(pool.errors(began))} errors {set(pool.errors(began)) or ''} in "
-              f"{len(pool.tries)} transactions; longest pause {pool.pause(began):.2f} s")
+        print(
+            f"RESULT {world.flavour}, {name}: {len(pool.errors(began))} errors {set(pool.errors(began)) or ''} in "
+            f"{len(pool.tries)} transactions; longest pause {pool.pause(began):.2f} s"
+        )
     world.ledger.check(topology.source)
     for name, pool in pools.items():
         # At its defaults, HikariCP can hand out each of its ten closed connections once.

@@ -1,12 +1,24 @@
 """The other readers of the guide. Each crosses a failover, and sees nothing that was rewound."""
+
 import glob
 import re
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, Topology, flavours, need, printed_file,
-                     wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    Topology,
+    flavours,
+    need,
+    printed_file,
+    wait_for,
+    wait_until,
+)
 from harness.programs import E2E, need_go_program, need_maven, need_pypi
 
 from .inventory import LOGGER, ZONE, Consumer, Inventory, java
@@ -38,11 +50,14 @@ def check_stream(reader, inventory):
 
 # ---- Flink CDC
 
+
 def start_flink(world, jars, inventory, *arguments):
     builder = at_node(printed_file("readers.md", "MySqlSource.<String>builder()"), inventory)
     source = world.file("Flink.java", (PROGRAMS / "Flink.java").read_text().replace("= BUILDER", f"= {builder}"))
     world.run("javac", "-nowarn", "-proc:none", "-cp", jars, source)
-    return Consumer(world, "flink").launch(*java(f"{jars}:{world.dir}", "-Duser.timezone=GMT+02:00", "Flink", *arguments))
+    return Consumer(world, "flink").launch(
+        *java(f"{jars}:{world.dir}", "-Duser.timezone=GMT+02:00", "Flink", *arguments)
+    )
 
 
 def need_flink():
@@ -51,8 +66,14 @@ def need_flink():
     Flink stays at 2.2, because the latest connector is built for that version.
     """
     connector = need_maven("flink-cdc", "org.apache.flink:flink-connector-mysql-cdc:3.6.0-2.2")
-    flink = need_maven("flink", LOGGER, *(f"org.apache.flink:flink-{part}:2.2.1" for part in (
-        "clients", "streaming-java", "connector-base", "table-common", "table-runtime")))
+    flink = need_maven(
+        "flink",
+        LOGGER,
+        *(
+            f"org.apache.flink:flink-{part}:2.2.1"
+            for part in ("clients", "streaming-java", "connector-base", "table-common", "table-runtime")
+        ),
+    )
     return ":".join([*sorted(glob.glob(connector.replace("*", "flink-connector-*"))), flink, connector])
 
 
@@ -86,12 +107,17 @@ def test_flink_starts_at_a_time_before_a_failover(world):
 
 # ---- Maxwell and canal
 
+
 def from_maxwell(event):
     if "id" not in event.get("data", {}):
         return {}
     is_delete = event["type"] == "delete"
-    return {"source": event, "op": "r" if event["type"] == "bootstrap-insert" else "change",
-            "before": is_delete and event["data"], "after": not is_delete and event["data"]}
+    return {
+        "source": event,
+        "op": "r" if event["type"] == "bootstrap-insert" else "change",
+        "before": is_delete and event["data"],
+        "after": not is_delete and event["data"],
+    }
 
 
 def need_maxwell():
@@ -105,7 +131,8 @@ def bootstrap_maxwell(world, jars, inventory):
     config = world.file("maxwell.properties", config.replace("db.example.com", f"{state.host}\nport={state.port}"))
     # This version of Maxwell does not run on a current Java.
     maxwell = Consumer(world, "maxwell", from_maxwell).launch(
-        need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config)
+        need("java-11") / "bin/java", "-cp", jars, "com.zendesk.maxwell.Maxwell", "--config", config
+    )
     wait_until(lambda: not maxwell.process.running or maxwell.copy.journal(), 90)
     state.sql("INSERT INTO maxwell.bootstrap (database_name, table_name) VALUES ('inventory', 'customers')")
     wait_until(lambda: state.value("SELECT is_complete FROM maxwell.bootstrap"))
@@ -113,7 +140,9 @@ def bootstrap_maxwell(world, jars, inventory):
 
 
 def check_customers(maxwell, inventory):
-    customers = {key: {"id": row["id"], "visits": row["visits"]} for key, row in inventory.tables()["customers"].items()}
+    customers = {
+        key: {"id": row["id"], "visits": row["visits"]} for key, row in inventory.tables()["customers"].items()
+    }
     maxwell.copy.wait_equal({"customers": customers})
 
 
@@ -132,8 +161,9 @@ def need_canal():
 def start_canal(world, jars, inventory):
     inventory.topology.source.sql("FLUSH BINARY LOGS")  # canal cannot parse the empty GTID list of MariaDB's first file
     config = printed_file("readers.md", "canal.instance.master.address=node1:3307")
-    return Consumer(world, "canal").launch(*java(
-        jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory))))
+    return Consumer(world, "canal").launch(
+        *java(jars, PROGRAMS / "Canal.java", world.file("canal.properties", at_node(config, inventory)))
+    )
 
 
 @flavours(full=MYSQL_8_0, soak=MARIADB)
@@ -156,8 +186,10 @@ def need_library(library):
 
 def start_library(world, program, env, topology):
     flavour = world.flavour.partition("-")[0]
-    return [world.start(*program, flavour, topology.cluster[1].port, mode, start, env=env, log=f"{mode}.log")
-            for mode, start in (("gtid", topology.source.gtids()), ("position", "1.mysql-bin.000001"))]
+    return [
+        world.start(*program, flavour, topology.cluster[1].port, mode, start, env=env, log=f"{mode}.log")
+        for mode, start in (("gtid", topology.source.gtids()), ("position", "1.mysql-bin.000001"))
+    ]
 
 
 def check_library(readers, inventory):

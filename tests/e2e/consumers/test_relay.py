@@ -1,4 +1,5 @@
 """The relay, as a client and the database servers see it. These tests need no program of a third party."""
+
 import contextlib
 import socket
 import struct
@@ -6,8 +7,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, NEWEST, OLDER, PASSWORD, SqlError, Topology, Unattended, flavours, holds_for,
-                     wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    NEWEST,
+    OLDER,
+    PASSWORD,
+    SqlError,
+    Topology,
+    Unattended,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.programs import E2E, need_node_program
 from harness.sql import Session
 
@@ -101,9 +115,23 @@ def test_a_read_waits_until_the_replica_has_what_the_node_has(site):
 
 @flavours(full=MARIADB)
 def test_the_stream_does_not_overtake_a_read_that_waits(site):
-    reader = site.world.start(site.source.bin / "mysqlbinlog", "--no-defaults", "-R", "--stop-never", "--raw",
-                              f"--result-file={site.world.dir}/", "-h", site.node.host, "-P", site.node.port,
-                              "-u", "debezium", f"-p{PASSWORD}", "mysql-bin.000001", log="reader.log")
+    reader = site.world.start(
+        site.source.bin / "mysqlbinlog",
+        "--no-defaults",
+        "-R",
+        "--stop-never",
+        "--raw",
+        f"--result-file={site.world.dir}/",
+        "-h",
+        site.node.host,
+        "-P",
+        site.node.port,
+        "-u",
+        "debezium",
+        f"-p{PASSWORD}",
+        "mysql-bin.000001",
+        log="reader.log",
+    )
 
     def is_sent(text):
         return text in (site.world.dir / "mysql-bin.000001").read_bytes()
@@ -137,13 +165,28 @@ def test_nothing_that_changes_a_server_is_relayed(site):
     before = site.third.gtids(), site.third.binlogs(), site.third.sql(f"SHOW CREATE USER {READER}")
     with login(site.node) as session:
         for statement in [
-                "RESET MASTER", "RESET BINARY LOGS AND GTIDS", "RESET SLAVE ALL", "STOP REPLICA", "FLUSH TABLES",
-                "FLUSH PRIVILEGES", "FLUSH TABLES /*!99999 WITH READ LOCK */", "FLUSH TABLES -- \n# WITH READ LOCK",
-                "/*!99999 SELECT */ FLUSH TABLES", "/*M! FLUSH TABLES */ -- SELECT", "SELECT 1; FLUSH TABLES",
-                r"SELECT 'a\'; FLUSH TABLES", "BEGIN NOT ATOMIC FLUSH TABLES; END", "BEGIN /*M! NOT ATOMIC FLUSH TABLES; END */",
-                "EXECUTE IMMEDIATE 'FLUSH TABLES'", "SET STATEMENT sql_mode = '' FOR FLUSH TABLES",
-                "SET STATEMENT max_statement_time=1 FOR FLUSH TABLES", "SET @a = 1, PASSWORD = PASSWORD('x')",
-                "SET DEFAULT ROLE NONE", "XA START 'a'", "DELETE FROM inventory.customers"]:
+            "RESET MASTER",
+            "RESET BINARY LOGS AND GTIDS",
+            "RESET SLAVE ALL",
+            "STOP REPLICA",
+            "FLUSH TABLES",
+            "FLUSH PRIVILEGES",
+            "FLUSH TABLES /*!99999 WITH READ LOCK */",
+            "FLUSH TABLES -- \n# WITH READ LOCK",
+            "/*!99999 SELECT */ FLUSH TABLES",
+            "/*M! FLUSH TABLES */ -- SELECT",
+            "SELECT 1; FLUSH TABLES",
+            r"SELECT 'a\'; FLUSH TABLES",
+            "BEGIN NOT ATOMIC FLUSH TABLES; END",
+            "BEGIN /*M! NOT ATOMIC FLUSH TABLES; END */",
+            "EXECUTE IMMEDIATE 'FLUSH TABLES'",
+            "SET STATEMENT sql_mode = '' FOR FLUSH TABLES",
+            "SET STATEMENT max_statement_time=1 FOR FLUSH TABLES",
+            "SET @a = 1, PASSWORD = PASSWORD('x')",
+            "SET DEFAULT ROLE NONE",
+            "XA START 'a'",
+            "DELETE FROM inventory.customers",
+        ]:
             assert error_of(session, statement)[0] in (NOT_RELAYED, 1064, 1227), statement
         assert error_of(session, "SELECT * FROM inventory.nosuch")[0] == 1146  # the server's own error
         assert session.value("SELECT COUNT(*) FROM inventory.customers") == 100
@@ -158,10 +201,17 @@ def test_an_account_that_can_write_or_belongs_to_the_cluster_is_refused(world):
     site = Site(world)
     default = "FOR" if site.source.is_mariadb else "TO"
     for grant, revoke, privilege in [
-            (f"GRANT UPDATE (name) ON inventory.customers TO {READER}",
-             f"REVOKE UPDATE (name) ON inventory.customers FROM {READER}", "UPDATE"),
-            (f"CREATE ROLE w; GRANT DELETE ON *.* TO w; GRANT w TO {READER}; SET DEFAULT ROLE w {default} {READER}",
-             "REVOKE DELETE ON *.* FROM w", "DELETE")]:
+        (
+            f"GRANT UPDATE (name) ON inventory.customers TO {READER}",
+            f"REVOKE UPDATE (name) ON inventory.customers FROM {READER}",
+            "UPDATE",
+        ),
+        (
+            f"CREATE ROLE w; GRANT DELETE ON *.* TO w; GRANT w TO {READER}; SET DEFAULT ROLE w {default} {READER}",
+            "REVOKE DELETE ON *.* FROM w",
+            "DELETE",
+        ),
+    ]:
         site.source.sql(grant)
         for replica in (site.heir, site.third):
             replica.catch_up(site.source)
@@ -175,8 +225,16 @@ def test_an_account_that_can_write_or_belongs_to_the_cluster_is_refused(world):
     with wait_until(lambda: login(site.node, "holdfast")) as session:
         assert error_of(session, "SHOW DATABASES")[0] == RELAY_FAILED
     assert "user=holdfast" not in site.node.log_text().partition("relay cannot")[2]  # it has not tried a login
-    site.cluster.refused("invalid_argument|statement_refused", "user", "add", "boss", "--role", "replica,admin", "--relay",
-                         input=PASSWORD)
+    site.cluster.refused(
+        "invalid_argument|statement_refused",
+        "user",
+        "add",
+        "boss",
+        "--role",
+        "replica,admin",
+        "--relay",
+        input=PASSWORD,
+    )
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -188,8 +246,11 @@ def test_the_relay_is_off_by_default_and_its_password_is_not_readable_on_disk(si
     assert error_of(site.node, "ALTER USER other RELAY")[0] == INVALID_ARGUMENT  # the node has only a hash
     site.cluster.holdfast("user", "set", "other", "--relay", input="a-rare-password")
     assert [user["user"] for user in site.cluster.json("user", "list") if user["relay"]] == ["debezium", "other"]
-    with wait_until(lambda: Session(host=site.node.host, port=site.node.port, user="other", password="a-rare-password",
-                                    database="inventory")) as session:
+    with wait_until(
+        lambda: Session(
+            host=site.node.host, port=site.node.port, user="other", password="a-rare-password", database="inventory"
+        )
+    ) as session:
         assert session.value("SELECT COUNT(*) FROM customers") == 100
         assert error_of(session, "SELECT * FROM hf_load.commits")[0] == 1142
         site.cluster.holdfast("user", "set", "other", "--no-relay")
@@ -211,7 +272,7 @@ def test_prepared_statements_cursors_and_compression_pass_through(site):
         while not connection._read_packet().is_eof_packet():
             pass
         for _ in range(2):
-            connection._execute_command(0x1c, statement + struct.pack("<I", 30))
+            connection._execute_command(0x1C, statement + struct.pack("<I", 30))
             while not connection._read_packet().is_eof_packet():
                 rows += 1
         assert rows == 60 and session.value("SELECT @@port") == site.third.port
@@ -225,8 +286,13 @@ def test_slow_clients_and_large_rows_need_little_memory(site):
         slow = [sessions.enter_context(login(site.node)) for _ in range(8)]
         for session in slow:
             session.connection._execute_command(3, b"SELECT REPEAT('x', 20000000) FROM inventory.customers")
-        wait_for(lambda: site.third.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'debezium' "
-                                          "AND STATE IN ('Writing to net', 'Sending to client')"), 8)
+        wait_for(
+            lambda: site.third.value(
+                "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'debezium' "
+                "AND STATE IN ('Writing to net', 'Sending to client')"
+            ),
+            8,
+        )
         with login(site.node) as session:
             for length in (2**24 - 6, 2**24 - 5, 2**24 - 4, 40_000_000):  # around the size of a fragment
                 assert len(session.value(f"SELECT REPEAT('x', {length}) FROM inventory.customers LIMIT 1")) == length
@@ -272,7 +338,8 @@ def test_the_choice_of_the_server_and_the_end_of_its_connections(world):
     def check_ends(event):
         with login(node) as session:
             server = {server.port: server for server in site.topology.servers}[
-                session.value("SELECT @@port FROM inventory.customers LIMIT 1")]
+                session.value("SELECT @@port FROM inventory.customers LIMIT 1")
+            ]
             event()
             wait_until(lambda: not server.process.running or not sessions_on(server), 20)
             assert error_of(session, "SELECT 1")[0] in (RELAY_FAILED, 2006, 2013)
@@ -335,8 +402,10 @@ def test_row_locks_that_stop_the_applier_do_not_prevent_a_failover(world):
     inventory, node, locked = Inventory(topology, rows=10), topology.cluster.followers()[0], topology.heir
     topology.switch_off(topology.third)
     word = "SLAVE" if locked.is_mariadb else "REPLICA"
-    locked.sql(f"STOP {word} SQL_THREAD; SET GLOBAL innodb_lock_wait_timeout = 4, "
-               f"GLOBAL {word.lower()}_transaction_retries = 0; START {word} SQL_THREAD")
+    locked.sql(
+        f"STOP {word} SQL_THREAD; SET GLOBAL innodb_lock_wait_timeout = 4, "
+        f"GLOBAL {word.lower()}_transaction_retries = 0; START {word} SQL_THREAD"
+    )
 
     def stop_applier(session):
         session.sql("BEGIN")
@@ -363,7 +432,9 @@ def test_row_locks_that_stop_the_applier_do_not_prevent_a_failover(world):
 def test_the_character_set_of_a_client_is_set_after_the_login(site, monkeypatch):
     """A server counts a login with ucs2 against max_connect_errors."""
     for number, collation in [(8, "latin1_swedish_ci"), (46, "utf8mb4_bin"), (35, "utf8mb4_general_ci")]:
-        monkeypatch.setattr("pymysql.connections.charset_by_name", lambda _: SimpleNamespace(id=number, encoding="utf8"))
+        monkeypatch.setattr(
+            "pymysql.connections.charset_by_name", lambda _: SimpleNamespace(id=number, encoding="utf8")
+        )
         with login(site.node) as session:
             assert session.value("SELECT @@collation_connection FROM inventory.customers LIMIT 1") == collation
 

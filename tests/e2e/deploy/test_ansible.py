@@ -1,4 +1,5 @@
 """The Ansible role, with the inventory of docs/install.md#ansible, on five machines that boot a real systemd."""
+
 import re
 import shutil
 
@@ -9,7 +10,7 @@ from harness import SOURCES, now, printed_file, printed_line, wait_for, wait_unt
 from harness.machine import PATH, Machine
 from harness.programs import need_program
 
-OPS_PASSWORD = "xyzzy $HOME \"plugh"
+OPS_PASSWORD = 'xyzzy $HOME "plugh'
 WITHOUT_ACK = "SHOW STATUS LIKE 'Rpl_semi_sync_master_no_tx'"
 
 # Stands in for ssh, whose last arguments are the host and the command.
@@ -33,9 +34,13 @@ class Playbook:
         self.world, self.machines, self.output = world, machines, ""
         (world.dir / "packaging").symlink_to(SOURCES / "packaging")
         world.file("ssh", SSH.format(dir=world.dir, path=PATH), 0o700)
-        world.file("ansible.cfg", (
-            f"[defaults]\nremote_user = root\nverbosity = 3\ninterpreter_python = /usr/bin/python3\nhome = {world.dir}/ansible\n"
-            f"[ssh_connection]\nssh_executable = {world.dir}/ssh\ntransfer_method = piped\ncontrol_path_dir = {world.dir}\n"))
+        world.file(
+            "ansible.cfg",
+            (
+                f"[defaults]\nremote_user = root\nverbosity = 3\ninterpreter_python = /usr/bin/python3\nhome = {world.dir}/ansible\n"
+                f"[ssh_connection]\nssh_executable = {world.dir}/ssh\ntransfer_method = piped\ncontrol_path_dir = {world.dir}\n"
+            ),
+        )
         for name, machine in machines.items():
             world.file(f"{name}.pid", machine.first)
             machine.write("/usr/sbin/holdfast", SPY, 0o755)
@@ -48,12 +53,23 @@ class Playbook:
 
     def run(self, mode, password=OPS_PASSWORD, error=None):
         """Returns the number of changes."""
-        self.world.file("inventory.ini", re.sub(r"/srv/\S+", self.package, printed_file("install.md", "[holdfast_nodes]"))
-                        .replace("=protected", f"={mode}"))
+        self.world.file(
+            "inventory.ini",
+            re.sub(r"/srv/\S+", self.package, printed_file("install.md", "[holdfast_nodes]")).replace(
+                "=protected", f"={mode}"
+            ),
+        )
         self.world.file("secrets.yml", f"holdfast_db_password: '{password}'\n")
         self.world.note("ansible-playbook:", mode)
-        result = self.world.run("sh", "-c", f"cd {self.world.dir}; {printed_line('install.md', 'ansible-playbook')}",
-                                env={"LC_ALL": "C.UTF-8"}, check=False, quiet=True, timeout=900)
+        result = self.world.run(
+            "sh",
+            "-c",
+            f"cd {self.world.dir}; {printed_line('install.md', 'ansible-playbook')}",
+            env={"LC_ALL": "C.UTF-8"},
+            check=False,
+            quiet=True,
+            timeout=900,
+        )
         self.output += result.text
         self.world.file("ansible.log", self.output)
         assert (result.status and error in result.out) if error else not result.status, result.text[-6000:]
@@ -75,12 +91,16 @@ def test_the_role_protects_manages_and_upgrades_and_a_second_run_changes_nothing
     machines = {name: Machine(world, name) for name in ADDRESSES}
     wire(world, machines)
     for name, role in ("db1", "master"), ("db2", "slave"):  # the shop already uses semi-sync
-        machines[name].write("/etc/mysql/mariadb.conf.d/70-shop.cnf", "[mysqld]\nsync_binlog = 0\n"
-                             f"rpl_semi_sync_master_timeout = 1000\nrpl_semi_sync_{role}_enabled = ON\n")
+        machines[name].write(
+            "/etc/mysql/mariadb.conf.d/70-shop.cnf",
+            f"[mysqld]\nsync_binlog = 0\nrpl_semi_sync_master_timeout = 1000\nrpl_semi_sync_{role}_enabled = ON\n",
+        )
     db1, db2 = start_servers(machines)
-    db1.sql(f"CREATE USER ops IDENTIFIED BY '{OPS_PASSWORD}'; GRANT ALL ON *.* TO ops WITH GRANT OPTION; "
-            "CREATE DATABASE hf_load; CREATE TABLE hf_load.commits (id BIGINT PRIMARY KEY, client INT, filler TEXT); "
-            "GRANT INSERT ON hf_load.* TO app@localhost")
+    db1.sql(
+        f"CREATE USER ops IDENTIFIED BY '{OPS_PASSWORD}'; GRANT ALL ON *.* TO ops WITH GRANT OPTION; "
+        "CREATE DATABASE hf_load; CREATE TABLE hf_load.commits (id BIGINT PRIMARY KEY, client INT, filler TEXT); "
+        "GRANT INSERT ON hf_load.* TO app@localhost"
+    )
     node1, playbook = machines["node1"], Playbook(world, machines)
 
     def pids(names, *units):
@@ -95,7 +115,11 @@ def test_the_role_protects_manages_and_upgrades_and_a_second_run_changes_nothing
         playbook.run("protected", password="xyzzy", error="Access denied")
         for mode in ("protected", "managed"):
             assert playbook.run(mode)
-            assert (status(node1)["mode"], status(node1)["protected"], len(status(node1)["replicas"])) == (mode, True, 1)
+            assert (status(node1)["mode"], status(node1)["protected"], len(status(node1)["replicas"])) == (
+                mode,
+                True,
+                1,
+            )
             before = our_pids()
             assert playbook.run(mode) == 0
             assert our_pids() == before

@@ -1,4 +1,5 @@
 """All MariaDB servers lose power during DDL."""
+
 import time
 
 import pytest
@@ -15,7 +16,9 @@ def test_definitions_that_the_server_does_not_sync(world):
     topology = Powered(world)
     old, candidates = topology.source, [topology.heir, topology.third]
     topology.power.sync()
-    old.sql("CREATE DATABASE hf_new COLLATE utf8mb4_bin; CREATE TABLE hf_load.p (id INT) PARTITION BY HASH (id) PARTITIONS 2")
+    old.sql(
+        "CREATE DATABASE hf_new COLLATE utf8mb4_bin; CREATE TABLE hf_load.p (id INT) PARTITION BY HASH (id) PARTITIONS 2"
+    )
     for server in candidates:
         server.catch_up(old)
     time.sleep(limit(2))
@@ -39,8 +42,10 @@ def test_a_candidate_that_does_not_sync_is_not_promoted_after_a_power_cut(world)
     topology.wait_whole()
     topology.ops("set", unsynced, "--priority", "10")
     wait_for(lambda: topology.conditions(unsynced), ["durability"])
-    old.sql("INSERT INTO hf_load.a VALUES (1); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b;"
-            "INSERT INTO hf_load.a VALUES (2)")
+    old.sql(
+        "INSERT INTO hf_load.a VALUES (1); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b;"
+        "INSERT INTO hf_load.a VALUES (2)"
+    )
     for server in unsynced, durable:
         server.catch_up(old)
     topology.power.sync()

@@ -1,4 +1,5 @@
 """Series of real power cuts of a relaxed source. HOLDFAST_CUTS sets their number for each test of the tier soak."""
+
 import collections
 import os
 import random

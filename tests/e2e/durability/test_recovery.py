@@ -1,4 +1,5 @@
 """What the gate does with a relaxed source after a crash. Each trap of the recovery is set up deliberately."""
+
 import fcntl
 import os
 import shutil
@@ -69,11 +70,13 @@ def test_transactions_whose_gtids_innodb_does_not_store_are_not_replayed_late(wo
     topology = Relaxed(world)
     old = topology.source
     old.sql("XA START 'a'; INSERT INTO hf_load.a VALUES (1); XA END 'a'; XA PREPARE 'a'")
-    old.sql("DROP TABLE IF EXISTS hf_load.t; CREATE TABLE hf_load.t (id INT); ANALYZE TABLE hf_load.t; DROP USER IF EXISTS u1;"
-            f"SET gtid_next = '{uuid.uuid4()}:7'; DROP TABLE IF EXISTS hf_load.u;"  # the order is not that of the numbers
-            f"SET gtid_next = '{uuid.uuid4()}:9'; CREATE TABLE hf_load.u (id INT); SET gtid_next = AUTOMATIC;"
-            "SET @a = 0 /*!80300 , gtid_next = 'AUTOMATIC:tag' */; ANALYZE TABLE hf_load.t;"
-            "CREATE USER u1; INSERT INTO hf_load.t VALUES (1)")
+    old.sql(
+        "DROP TABLE IF EXISTS hf_load.t; CREATE TABLE hf_load.t (id INT); ANALYZE TABLE hf_load.t; DROP USER IF EXISTS u1;"
+        f"SET gtid_next = '{uuid.uuid4()}:7'; DROP TABLE IF EXISTS hf_load.u;"  # the order is not that of the numbers
+        f"SET gtid_next = '{uuid.uuid4()}:9'; CREATE TABLE hf_load.u (id INT); SET gtid_next = AUTOMATIC;"
+        "SET @a = 0 /*!80300 , gtid_next = 'AUTOMATIC:tag' */; ANALYZE TABLE hf_load.t;"
+        "CREATE USER u1; INSERT INTO hf_load.t VALUES (1)"
+    )
     topology.power.sync()  # FLUSH ENGINE LOGS would store all GTIDs
     stop_background_syncs(old)
     old.sql("XA COMMIT 'a'; INSERT INTO hf_load.t VALUES (2)")
@@ -167,7 +170,9 @@ def test_a_myisam_table_from_just_before_the_cut_prevents_the_recovery(world, ba
     topology = Relaxed(world, backups=backups)
     old = topology.source
     table = "mysql.m" if backups else "hf_load.m"
-    old.sql(f"CREATE TABLE {table} (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO {table} VALUES (1); FLUSH LOCAL ENGINE LOGS")
+    old.sql(
+        f"CREATE TABLE {table} (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO {table} VALUES (1); FLUSH LOCAL ENGINE LOGS"
+    )
     topology.power.cut(old)
     topology.power.restore(old)
     if backups:
@@ -186,9 +191,13 @@ def test_a_missing_commit_before_innodbs_last_prevents_the_recovery(world):
     """Commits out of order would leave such a gap."""
     topology = Relaxed(world)
     old, other = topology.source, uuid.uuid4()
-    old.sql(f"SET gtid_next = '{other}:1'; INSERT INTO hf_load.a VALUES (1); SET gtid_next = AUTOMATIC; INSERT INTO hf_load.a VALUES (2);"
-            "FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL ENGINE LOGS")
-    old.locally(f"DELETE FROM hf_load.a WHERE id = 1; DELETE FROM mysql.gtid_executed WHERE source_uuid = '{other}'; FLUSH LOCAL ENGINE LOGS")
+    old.sql(
+        f"SET gtid_next = '{other}:1'; INSERT INTO hf_load.a VALUES (1); SET gtid_next = AUTOMATIC; INSERT INTO hf_load.a VALUES (2);"
+        "FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL ENGINE LOGS"
+    )
+    old.locally(
+        f"DELETE FROM hf_load.a WHERE id = 1; DELETE FROM mysql.gtid_executed WHERE source_uuid = '{other}'; FLUSH LOCAL ENGINE LOGS"
+    )
     topology.power.cut(old)
     topology.power.restore(old)
     check_blocked(topology, old, f"InnoDB is missing transactions from before its last commit ({other}:1)")
@@ -269,8 +278,17 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
     topology = Relaxed(world)
     cluster, old = topology.cluster, topology.source
     cluster.holdfast("user", "drop", f"gate_{old.port}")
-    world.run(*old.place.enter, built("holdfast"), "--dir", old.dir / "gate", "gate", "install", "--server-config", host_config(old),
-              cluster.json("token", "create", "--for", "gate")["token"])
+    world.run(
+        *old.place.enter,
+        built("holdfast"),
+        "--dir",
+        old.dir / "gate",
+        "gate",
+        "install",
+        "--server-config",
+        host_config(old),
+        cluster.json("token", "create", "--for", "gate")["token"],
+    )
     [old.gate_file] = old.dir.glob("gate/**/*.cnf")
     topology.set("failover=off")
     old.restart()
@@ -280,8 +298,20 @@ def test_an_installed_gate_reads_the_log_only_during_a_recovery_and_its_old_file
     topology.work(ddl=False)
     topology.power.cut(old)
     recover(topology, old)
-    assert "role replica" in world.run(*old.place.enter, built("holdfast"), "--defaults-file", old.gate_file,
-                                       "log", "find", "--since", "1h", check=False).err
+    assert (
+        "role replica"
+        in world.run(
+            *old.place.enter,
+            built("holdfast"),
+            "--defaults-file",
+            old.gate_file,
+            "log",
+            "find",
+            "--since",
+            "1h",
+            check=False,
+        ).err
+    )
     first, *rest = sorted(old.dir.glob("binlog/unsynced-*"))
     os.utime(first, (0, 0))
     wait_for(lambda: sorted(old.dir.glob("binlog/unsynced-*")), rest, 90)
@@ -304,7 +334,9 @@ def test_the_relay_log_of_an_interrupted_replay_is_not_applied_at_the_next_start
         session.sql("LOCK TABLES hf_load.commits READ")
         for node in topology.cluster:
             node.resume()
-        wait_until(lambda: old.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'"))
+        wait_until(
+            lambda: old.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'")
+        )
         time.sleep(1)
         topology.power.sync()
         topology.power.cut(old)

@@ -1,4 +1,5 @@
 """When the cluster lets its source commit without syncs, and what it says about that."""
+
 import contextlib
 import fcntl
 import os
@@ -68,11 +69,16 @@ def test_a_relaxed_source_is_protected_and_stays_relaxed_under_a_new_leader(worl
     assert "durability: only the nodes sync\n" in text and len(text.splitlines()) <= 24
     assert shown(topology)["rewindable"] and shown(topology)["way_back"] == "recovery"
     assert "\nholdfast_source_relaxed 1" in cluster.leader().get("/metrics").text
-    assert [row["address"] for row in cluster.json("server", "list")
-            if row["role"] != "reader" and row["durability"] != "durable"] == [source.address]
+    assert [
+        row["address"]
+        for row in cluster.json("server", "list")
+        if row["role"] != "reader" and row["durability"] != "durable"
+    ] == [source.address]
     assert {row["Relaxed"] for row in cluster.any().rows("SHOW SERVERS")} == {"no"}
-    assert not source.sql("SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_VALUE <> '1' AND "
-                          "VARIABLE_NAME IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')")
+    assert not source.sql(
+        "SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_VALUE <> '1' AND "
+        "VARIABLE_NAME IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')"
+    )
 
     successor = cluster.followers()[0]
     seen = len(successor.log.read_text())
@@ -90,8 +96,18 @@ def test_the_syncs_return_while_a_requirement_fails(world):
     topology = relaxed(world)
     source, candidates = topology.source, [topology.heir, topology.third]
     for servers, fault, repair, reason in [
-        ([source], "CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM", "DROP TABLE hf_load.old", "hf_load.old uses MyISAM"),
-        ([source], "SET GLOBAL binlog_order_commits = OFF", "SET GLOBAL binlog_order_commits = ON", "binlog_order_commits"),
+        (
+            [source],
+            "CREATE TABLE hf_load.old (id INT PRIMARY KEY) ENGINE=MyISAM",
+            "DROP TABLE hf_load.old",
+            "hf_load.old uses MyISAM",
+        ),
+        (
+            [source],
+            "SET GLOBAL binlog_order_commits = OFF",
+            "SET GLOBAL binlog_order_commits = ON",
+            "binlog_order_commits",
+        ),
         ([source], "SET GLOBAL read_only = ON", "SET GLOBAL read_only = OFF", "not open"),
         (candidates, "SET GLOBAL sync_binlog = 0", "SET GLOBAL sync_binlog = 1", "no candidate"),
     ]:

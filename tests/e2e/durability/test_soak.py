@@ -9,6 +9,7 @@ nothing may accumulate.
 
 HOLDFAST_SEED repeats the choice of faults. HOLDFAST_MINUTES and HOLDFAST_MEGABYTES shorten a run.
 """
+
 import collections
 import contextlib
 import itertools
@@ -45,9 +46,11 @@ EXPECTED_FILES = re.compile(r"mysql-bin\.|/hf_|/hf@|/inventory/|/\.holdfast/old-
 
 def fill_ballast(topology, megabytes):
     source = topology.source
-    source.sql("CREATE DATABASE ballast; GRANT ALL ON ballast.* TO app; USE ballast; CREATE TABLE numbers (n INT PRIMARY KEY); "
-               f"INSERT INTO numbers VALUES {', '.join(f'({n})' for n in range(5000))}; "
-               "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, bytes VARBINARY(1000))")
+    source.sql(
+        "CREATE DATABASE ballast; GRANT ALL ON ballast.* TO app; USE ballast; CREATE TABLE numbers (n INT PRIMARY KEY); "
+        f"INSERT INTO numbers VALUES {', '.join(f'({n})' for n in range(5000))}; "
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, bytes VARBINARY(1000))"
+    )
     for first in range(0, megabytes * 1000, 5000):
         source.sql(f"INSERT INTO ballast.t SELECT {first} + n, 0, REPEAT(RANDOM_BYTES(250), 4) FROM ballast.numbers")
         for replica in topology.heir, topology.third:
@@ -83,7 +86,9 @@ class Application:
         """It exits if its node is still unreachable when it reconnects, so the guide asks for a supervisor."""
         if not self.debezium.process.running:
             failure = self.debezium.process.output.rpartition("Engine has failed")[2]
-            assert re.search(r"java\.net\.\w+Exception|java\.io\.EOFException", failure), "Debezium has given up for another reason"
+            assert re.search(r"java\.net\.\w+Exception|java\.io\.EOFException", failure), (
+                "Debezium has given up for another reason"
+            )
             self.restarts += 1
             self.start_debezium()
 
@@ -120,7 +125,7 @@ class Soak:
         kind = Powered if world.flavour == MARIADB else Relaxed
         self.world, self.topology, self.rows = world, kind(world, backups=True), megabytes * 1000
         topology, cluster = self.topology, self.topology.cluster
-        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10**6))
         self.dice, self.faults = random.Random(self.seed), Faults(topology, topology.power)
         self.counts, self.backup, self.pauses, self.healings = collections.Counter(), None, [], []
         self.rotations = itertools.cycle(self.dice.sample(["secret", "accounts", "certificates", "archive-key"], 4))
@@ -135,16 +140,40 @@ class Soak:
         # for 2 GB, and has taken ten for 200 MB near the end of a run.
         topology.set("verify_rate=40")
         cluster.holdfast("user", "add", "cdc", "--role", "replica,monitor", "--hold", "1d", input=PASSWORD)
-        self.reader = world.start(*topology.twin.place.enter, built("holdfast"), "--host", cluster[1].address, "--user", "cdc",
-                                  "--format", "json", "log", "show", "--follow", "--since", "1d", "--wait", "10m",
-                                  "--table", "hf_load.commits", log="cdc.log", env={"HOLDFAST_PASSWORD": PASSWORD})
+        self.reader = world.start(
+            *topology.twin.place.enter,
+            built("holdfast"),
+            "--host",
+            cluster[1].address,
+            "--user",
+            "cdc",
+            "--format",
+            "json",
+            "log",
+            "show",
+            "--follow",
+            "--since",
+            "1d",
+            "--wait",
+            "10m",
+            "--table",
+            "hf_load.commits",
+            log="cdc.log",
+            env={"HOLDFAST_PASSWORD": PASSWORD},
+        )
         self.application = Application(world, topology)
 
     def start_backup(self, *words, server=None):
         """It runs on a replica's machine, so a power cut ends it."""
         server = server or self.topology.third
-        return self.world.start(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", *backup_words(server, *words),
-                                log="backups.log")
+        return self.world.start(
+            *server.place.enter,
+            built("holdfast"),
+            "--dir",
+            server.dir / "etc",
+            *backup_words(server, *words),
+            log="backups.log",
+        )
 
     def run_backup_timers(self):
         """Each backup host also fetches new certificates then, and replaces its password after a rotation."""
@@ -199,8 +228,11 @@ class Soak:
         is_verified = all(topology.record(server)["Data"] == "trusted" for server in (topology.heir, topology.third))
         lasts = is_verified and number % 4 != 2 and self.counts["lasting faults"] * 4 < number
         self.counts.update(["lasting faults"] * lasts)
-        kinds = [dice.choice(Faults.UNATTENDED_KINDS)] if lasts else dice.choices(
-            Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
+        kinds = (
+            [dice.choice(Faults.UNATTENDED_KINDS)]
+            if lasts
+            else dice.choices(Faults.KINDS + Faults.POWER_KINDS, k=dice.randint(1, 3))
+        )
         if number % 4 == 2:
             secret = next(self.rotations)
             kind, finish = (None, self.rotate_certificates) if secret == "certificates" else self.rotation(secret)
@@ -231,7 +263,9 @@ class Soak:
         application.pool.wait_commits()
         # The promise needs a majority and a candidate, which overlapping faults can take away until they end.
         self.pauses.append((application.outage(began), application.outage(began if lasts else healed)))
-        self.world.note("the pool's longest pause, and the part that counts: {:.1f} s, {:.1f} s".format(*self.pauses[-1]))
+        self.world.note(
+            "the pool's longest pause, and the part that counts: {:.1f} s, {:.1f} s".format(*self.pauses[-1])
+        )
         assert self.pauses[-1][1] <= limit(PROMISE)
         application.check_no_commit_is_lost()
         self.counts.update(rounds=1, rebuilds=topology.check())
@@ -273,14 +307,26 @@ class Soak:
         self.application.check_the_end()
         topology.busy_schemas.clear()
         topology.check()
-        wait_until(lambda: self.ids_read() == sorted(ids_on(topology.source)), limit(60), "the CDC reader has each commit once")
-        assert len({server.sql("CHECKSUM TABLE ballast.t", timeout=900)[0] for server in (*topology.servers, topology.twin)}) == 1
+        wait_until(
+            lambda: self.ids_read() == sorted(ids_on(topology.source)), limit(60), "the CDC reader has each commit once"
+        )
+        assert (
+            len(
+                {
+                    server.sql("CHECKSUM TABLE ballast.t", timeout=900)[0]
+                    for server in (*topology.servers, topology.twin)
+                }
+            )
+            == 1
+        )
         self.backup.wait(1800)
         self.start_backup().wait(1800)
         self.run_backup_timers()
         assert not list((self.world.dir / "staging").iterdir())
         topology.acknowledge_failovers()
-        wait_for(lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(HEALING))
+        wait_for(
+            lambda: [problem["text"] for problem in topology.cluster.json("status")["problems"]], [], limit(HEALING)
+        )
         topology.uploads.offline("verify", timeout=900)
 
 
@@ -310,12 +356,18 @@ def test_everything_under_random_faults(world):
     soak.faults.busy.remove(survivor)
     while now() < began + minutes * 60:
         soak.play_round()
-    print(f"HOLDFAST_SEED={soak.seed}: {world.flavour}, {dict(soak.counts)}, {soak.topology.power.cuts} power cuts, "
-          f"{soak.topology.number} source changes, {len(world.ledger.commits())} commits")
+    print(
+        f"HOLDFAST_SEED={soak.seed}: {world.flavour}, {dict(soak.counts)}, {soak.topology.power.cuts} power cuts, "
+        f"{soak.topology.number} source changes, {len(world.ledger.commits())} commits"
+    )
     pool, (whole, counted) = soak.application.pool, zip(*soak.pauses)
-    print(f"the pool: {len(pool.tries) - len(pool.errors())} commits, {len(pool.errors())} errors; its pause in a round: median "
-          f"{statistics.median(whole):.1f} s, longest {max(whole):.1f} s, longest under the promise {max(counted):.1f} s")
-    print(f"a failover was ready again after {statistics.median(soak.healings):.0f} s, at most {max(soak.healings):.0f} s")
+    print(
+        f"the pool: {len(pool.tries) - len(pool.errors())} commits, {len(pool.errors())} errors; its pause in a round: median "
+        f"{statistics.median(whole):.1f} s, longest {max(whole):.1f} s, longest under the promise {max(counted):.1f} s"
+    )
+    print(
+        f"a failover was ready again after {statistics.median(soak.healings):.0f} s, at most {max(soak.healings):.0f} s"
+    )
     print(f"Debezium was restarted {soak.application.restarts} times")
     soak.check_the_end()
     check_growth(samples)

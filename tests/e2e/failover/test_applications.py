@@ -1,10 +1,23 @@
 """A candidate on which Holdfast works, but applications would not, is reported beforehand."""
+
 import socket
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, flavours,
-                     holds_for, wait_for)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    Topology,
+    flavours,
+    holds_for,
+    wait_for,
+)
 from harness.sql import Session
 from harness.world import LEAN
 
@@ -31,8 +44,11 @@ def test_variables_that_differ_are_shown_everywhere_and_block_nothing(topology):
 
     wait_for(lambda: topology.conditions(heir), ["variables"])
     assert "max_connections, sql_mode, time_zone" in cluster.holdfast("status").unwrapped
-    assert differences(topology, heir) == {"max_connections": ("100", "200"), "time_zone": ("SYSTEM", "+02:00"),
-                                           "sql_mode": (heir.value("SELECT @@GLOBAL.sql_mode"), "")}
+    assert differences(topology, heir) == {
+        "max_connections": ("100", "200"),
+        "time_zone": ("SYSTEM", "+02:00"),
+        "sql_mode": (heir.value("SELECT @@GLOBAL.sql_mode"), ""),
+    }
     assert "'+02:00'" in topology.ops("check").out
     assert cluster.variable("failover") == "ready"
     assert "sql_mode" in topology.ops("manage", "--dry-run", heir).err
@@ -51,9 +67,20 @@ def test_variables_that_differ_are_shown_everywhere_and_block_nothing(topology):
 
 @flavours(full=MARIADB)
 def test_many_differences_are_counted_and_a_waiver_hides_them(topology):
-    names = ["connect_timeout", "default_week_format", "div_precision_increment", "group_concat_max_len",
-             "innodb_lock_wait_timeout", "interactive_timeout", "lock_wait_timeout", "max_error_count",
-             "max_prepared_stmt_count", "max_sp_recursion_depth", "net_read_timeout", "net_write_timeout"]
+    names = [
+        "connect_timeout",
+        "default_week_format",
+        "div_precision_increment",
+        "group_concat_max_len",
+        "innodb_lock_wait_timeout",
+        "interactive_timeout",
+        "lock_wait_timeout",
+        "max_error_count",
+        "max_prepared_stmt_count",
+        "max_sp_recursion_depth",
+        "net_read_timeout",
+        "net_write_timeout",
+    ]
     topology.heir.sql("SET " + ", ".join(f"GLOBAL {name} = 7" for name in names))
     text = conditions(topology, topology.heir)["variables"]["text"]
     assert text.endswith(f" and {len(names) - text.count(',') - 1} more")
@@ -81,9 +108,13 @@ def test_other_machines_differ_only_by_their_time_zone(world):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("old, new, expected", [
-    (MYSQL_8_0, MYSQL_8_4, []),
-    (MARIADB, MARIADB_11, ["collation_connection", "collation_server", "innodb_snapshot_isolation"])])
+@pytest.mark.parametrize(
+    "old, new, expected",
+    [
+        (MYSQL_8_0, MYSQL_8_4, []),
+        (MARIADB, MARIADB_11, ["collation_connection", "collation_server", "innodb_snapshot_isolation"]),
+    ],
+)
 def test_an_upgrade_shows_only_the_defaults_that_applications_notice(world, old, new, expected):
     topology = Topology(world, flavours=(old, new, old)).prepare()
     assert sorted(differences(topology, topology.heir)) == expected
@@ -93,7 +124,7 @@ def test_an_upgrade_shows_only_the_defaults_that_applications_notice(world, old,
 
 @flavours(full=MYSQL_8_4)
 def test_advice_on_a_setting_is_also_for_the_candidates(protected):
-    advice, = [row for row in protected.cluster.json("check", "--source") if row["name"] == "binlog_row_metadata"]
+    (advice,) = [row for row in protected.cluster.json("check", "--source") if row["name"] == "binlog_row_metadata"]
     assert "every server" in advice["run"]
     protected.source.sql(advice["statement"])
     assert list(differences(protected, protected.heir)) == ["binlog_row_metadata"]
@@ -103,18 +134,27 @@ def test_advice_on_a_setting_is_also_for_the_candidates(protected):
 
 # ---- blocked hosts
 
+
 def give_up_login(proxy, server, user="app"):
     """Logs in like a client without TLS that may not fetch the server's key: it hangs up unless the password is cached.
 
     Returns the first bytes of the server's last answer.
     """
+
     def attempt():
         with socket.create_connection((server.host, server.port), 20) as connection:
             answer = connection.recv(1000)[4:]
-            if answer[0] != 0xff and not server.is_mariadb:
+            if answer[0] != 0xFF and not server.is_mariadb:
                 capabilities = 0x200 | 0x8000 | 0x80000  # protocol 4.1, secure connection, plugin
-                login = (capabilities.to_bytes(4, "little") + bytes([0, 0, 0, 1, 45]) + bytes(23) + user.encode()
-                         + b"\0\x20" + b"x" * 32 + b"caching_sha2_password\0")
+                login = (
+                    capabilities.to_bytes(4, "little")
+                    + bytes([0, 0, 0, 1, 45])
+                    + bytes(23)
+                    + user.encode()
+                    + b"\0\x20"
+                    + b"x" * 32
+                    + b"caching_sha2_password\0"
+                )
                 connection.sendall(len(login).to_bytes(3, "little") + b"\1" + login)
                 answer = connection.recv(1000)[4:]
             return answer[:3]
@@ -154,8 +194,11 @@ def test_one_application_cannot_lock_out_all_clients_of_a_proxy_unannounced(worl
     assert login_error(proxy, heir) == 1129
 
     def blocked():
-        return [(p["subject"], p["severity"], proxy.host in p["text"])
-                for p in cluster.json("status")["problems"] if p["kind"] == "host_blocked"]
+        return [
+            (p["subject"], p["severity"], proxy.host in p["text"])
+            for p in cluster.json("status")["problems"]
+            if p["kind"] == "host_blocked"
+        ]
 
     wait_for(blocked, [(heir.address, "critical", True)])
     assert cluster.holdfast("status", "--check", check=False).status == 2

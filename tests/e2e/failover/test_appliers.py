@@ -1,11 +1,15 @@
 """Only the operator configures parallel appliers. Holdfast advises them when a candidate lags."""
+
 from harness import MARIADB, Unattended, flavours, wait_for
 from harness.topology import PARALLEL_APPLIERS
 
 
 def workers(server):
-    return server.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_worker'" if server.is_mariadb
-                        else "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker")
+    return server.value(
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_worker'"
+        if server.is_mariadb
+        else "SELECT COUNT(*) FROM performance_schema.replication_applier_status_by_worker"
+    )
 
 
 @flavours(full=MARIADB)
@@ -29,9 +33,13 @@ def test_they_are_advised_only_for_a_lagging_candidate_that_has_none(world):
 @flavours(full=MARIADB)
 def test_conflicting_changes_of_a_keyless_table_are_applied_in_order(world):
     t = Unattended(world, config=PARALLEL_APPLIERS)
-    t.source.sql("CREATE TABLE hf_load.t (id INT, n BIGINT); INSERT INTO hf_load.t VALUES (0, 1), (1, 1), (1, 1), (2, 1)")
+    t.source.sql(
+        "CREATE TABLE hf_load.t (id INT, n BIGINT); INSERT INTO hf_load.t VALUES (0, 1), (1, 1), (1, 1), (2, 1)"
+    )
     t.heir.sql("STOP REPLICA SQL_THREAD")
-    t.source.sql("; ".join(f"UPDATE hf_load.t SET n = (n * 31 + {n}) % 1000003 WHERE id = {n % 3} LIMIT 1" for n in range(600)))
+    t.source.sql(
+        "; ".join(f"UPDATE hf_load.t SET n = (n * 31 + {n}) % 1000003 WHERE id = {n % 3} LIMIT 1" for n in range(600))
+    )
     t.heir.sql("START REPLICA")
     t.cluster.holdfast("verify", t.heir.address, "--db-user", "ops")
     wait_for(lambda: workers(t.heir), 16)

@@ -1,12 +1,30 @@
 """failover=auto: the cluster replaces a source that is dead or cut off, and never one that is alive."""
+
 import os
 import re
 import time
 
 import pytest
 
-from harness import (MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, Unattended, check_times,
-                     flavours, holds_for, limit, need_program, now, rounds, wait_for, wait_until)
+from harness import (
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    Topology,
+    Unattended,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    need_program,
+    now,
+    rounds,
+    wait_for,
+    wait_until,
+)
 
 # How long a living source is in trouble: longer than failover_stall.
 TROUBLE_SECONDS = 25 * len(rounds(1))
@@ -89,8 +107,12 @@ def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
 
         acknowledged = old.content()
         with pytest.raises(SqlError):
-            old.sql("INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')",
-                    user="app", password=PASSWORD, timeout=2)
+            old.sql(
+                "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')",
+                user="app",
+                password=PASSWORD,
+                timeout=2,
+            )
         assert old.content() == acknowledged
 
         old.kill()
@@ -99,6 +121,7 @@ def test_a_source_that_is_cut_off_with_its_clients_never_commits_again(world):
 
 
 # ---- a source that is alive
+
 
 def check_no_failover_during(topology, session, error):
     """Ends the nodes' connections again and again, so that they only get the error."""
@@ -139,8 +162,12 @@ def check_no_failover_although_ready(topology):
     """Nothing but the source's answers may prevent the failover. Otherwise this check could not fail."""
     before = topology.change()
     # A check that was running may have met the same trouble on the candidates.
-    holds_for(lambda: re.match("$|no candidate is ready|the leader cannot log in", topology.cluster.variable("failover_reason")),
-              TROUBLE_SECONDS)
+    holds_for(
+        lambda: re.match(
+            "$|no candidate is ready|the leader cannot log in", topology.cluster.variable("failover_reason")
+        ),
+        TROUBLE_SECONDS,
+    )
     assert topology.change() == before
 
 
@@ -163,8 +190,19 @@ def test_no_failover_while_the_disk_of_the_source_is_full(world, topology):
     need_program("strace", "-o", os.devnull, "true")
     topology.enable_failover()
     topology.load()
-    tracer = world.start("strace", "-f", "-p", topology.source.database().pid, "-P", topology.source.binlogs()[-1],
-                         "-e", "trace=write,pwrite64", "-e", "inject=write,pwrite64:error=ENOSPC", log="strace.log")
+    tracer = world.start(
+        "strace",
+        "-f",
+        "-p",
+        topology.source.database().pid,
+        "-P",
+        topology.source.binlogs()[-1],
+        "-e",
+        "trace=write,pwrite64",
+        "-e",
+        "inject=write,pwrite64:error=ENOSPC",
+        log="strace.log",
+    )
     wait_until(lambda: "ENOSPC" in tracer.output, 20)
     began = now()
     check_no_failover_although_ready(topology)
@@ -195,8 +233,13 @@ def test_the_leader_makes_a_restarted_source_writable_once(world, topology):
 def test_a_second_writable_server_is_reported(topology):
     topology.enable_failover()
     topology.third.sql("SET GLOBAL read_only = OFF")
-    wait_until(lambda: [problem for problem in topology.cluster.json("status")["problems"]
-                        if problem["kind"] == "server_condition" and topology.third.address in problem["text"]])
+    wait_until(
+        lambda: [
+            problem
+            for problem in topology.cluster.json("status")["problems"]
+            if problem["kind"] == "server_condition" and topology.third.address in problem["text"]
+        ]
+    )
 
 
 @flavours(full=MYSQL, soak=NEWEST)

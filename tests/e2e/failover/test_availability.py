@@ -1,12 +1,29 @@
 """The times of docs/modes.md#how-long-writes-can-be-down, at the clients and with the default settings."""
+
 import contextlib
 import re
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, Power, SickDisk, SqlError, Unattended, check_times,
-                     flavours, holds_for, limit, now, rounds, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    PASSWORD,
+    Power,
+    SickDisk,
+    SqlError,
+    Unattended,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    rounds,
+    wait_until,
+)
 from harness.names import NameServers
 from harness.probe import kinds, wait_proofs
 from harness.programs import built
@@ -66,6 +83,7 @@ def with_sick_disks(world, **options):
 
 # ---- a silent machine
 
+
 @pytest.mark.alone
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("with_leader", [False, True], ids=["alone", "with_the_leader"])
@@ -104,6 +122,7 @@ def test_only_the_third_automatic_failover_waits_longer(world):
 
 
 # ---- disks
+
 
 @pytest.mark.alone
 @flavours(full=MYSQL, soak=BOTH)
@@ -177,7 +196,9 @@ def test_the_disk_of_a_source_that_logs_every_statement_hangs(world, log):
 
 def count_connections(world, server):
     """Those that the server has not closed."""
-    rows = [line.split() for line in world.run(*server.place.enter, "cat", "/proc/net/tcp", quiet=True).out.splitlines()]
+    rows = [
+        line.split() for line in world.run(*server.place.enter, "cat", "/proc/net/tcp", quiet=True).out.splitlines()
+    ]
     return sum(row[1].endswith(f":{server.port:04X}") and row[3] in ("01", "08") for row in rows[1:])
 
 
@@ -202,6 +223,7 @@ def test_abandoned_statements_do_not_pile_up_on_a_hung_source(world, log):
 
 
 # ---- the network
+
 
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_leader_that_cannot_reach_the_candidates_hands_over(world):
@@ -250,7 +272,9 @@ def test_a_restart_of_the_candidate_ends_a_statement_that_ignores_kill(world):
     session.connection._sock.sendall(len(query).to_bytes(4, "little") + query)
     topology.source.sql("UPDATE hf_load.a SET n = 1")
     topology.switch_off(topology.source)
-    wait_until(lambda: any(re.search(rf"session {reader}\b.*{heir.address}", node.log_text()) for node in topology.cluster))
+    wait_until(
+        lambda: any(re.search(rf"session {reader}\b.*{heir.address}", node.log_text()) for node in topology.cluster)
+    )
     topology.switch_off(heir)
     topology.switch_on(heir)
     wait_until(lambda: not heir.read_only, limit(60))
@@ -323,8 +347,9 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
     old, cable = topology.source, topology.cables[topology.source]
     topology.set("probe=off")
     topology.set("failover_stall=12")
-    flushes = [topology.cables[server].hold(matching="^FLUSH LOCAL BINARY LOGS")
-               for server in (topology.heir, topology.third)]
+    flushes = [
+        topology.cables[server].hold(matching="^FLUSH LOCAL BINARY LOGS") for server in (topology.heir, topology.third)
+    ]
     for n in range(1, 1000):  # no node gets a dump, but the source answers them
         cable.lose_statement(n, matching="heartbeat_period")
     topology.cluster.holdfast("member", "lead")
@@ -353,6 +378,7 @@ def test_a_commit_that_mariadb_has_released_stops_the_promotion(world, when):
 
 
 # ---- candidates
+
 
 @pytest.mark.alone
 @pytest.mark.parametrize("statement", ["^STOP .* IO_THREAD", "^RESET .* ALL"], ids=["before_final", "after_final"])
@@ -408,7 +434,9 @@ def test_the_node_of_the_only_candidate_goes_silent(world, when):
 
     def its_node():
         status = candidate.replica_status()
-        return next(node for node in topology.cluster if node.host in (status.get("Source_Host"), status.get("Master_Host")))
+        return next(
+            node for node in topology.cluster if node.host in (status.get("Source_Host"), status.get("Master_Host"))
+        )
 
     if when != "with_the_source":  # in both cases the failover cannot know that the node is lost
         topology.cluster.holdfast("setting", "set", "fastest_leader=off")
@@ -418,8 +446,11 @@ def test_the_node_of_the_only_candidate_goes_silent(world, when):
     network.narrow(candidate.place, 4)
     if when != "with_the_source":
         candidate.sql("STOP REPLICA IO_THREAD")
-    old.sql("BEGIN; INSERT INTO hf_load.large (filler) VALUES (REPEAT('x', 2000));" +
-            "INSERT INTO hf_load.large (filler) SELECT filler FROM hf_load.large;" * 11 + "COMMIT")
+    old.sql(
+        "BEGIN; INSERT INTO hf_load.large (filler) VALUES (REPEAT('x', 2000));"
+        + "INSERT INTO hf_load.large (filler) SELECT filler FROM hf_load.large;" * 11
+        + "COMMIT"
+    )
     time.sleep(1)
     began = now()
     if when == "with_the_source":
@@ -449,6 +480,7 @@ def test_lag_is_an_expected_delay(world):
 
 
 # ---- other clients of the nodes
+
 
 def add_guest(topology):
     topology.cluster.any().sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'")
@@ -500,6 +532,7 @@ def test_a_flood_of_statements_does_not_hold_up_a_failover(world, attack):
 
 
 # ---- faults of the remedy itself
+
 
 @flavours(full=MARIADB)
 def test_a_source_whose_name_has_vanished_with_it_is_replaced(world):

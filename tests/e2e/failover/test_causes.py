@@ -2,6 +2,7 @@
 
 test_availability.py has the other two causes, and combinations of faults.
 """
+
 import contextlib
 import random
 import socket
@@ -10,8 +11,20 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, SickDisk, Unattended, Volumes, flavours, holds_for, limit, now, rounds,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    SickDisk,
+    Unattended,
+    Volumes,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    rounds,
+    wait_until,
+)
 from harness.pages import printed_line
 from harness.probe import wait_barrier, wait_proofs
 from harness.volumes import keep_writing, wait_volume
@@ -30,12 +43,18 @@ def check_source_is_replaced(topology, old, began):
     __tracebackhide__ = True
     wait_until(topology.change_number, limit(30) + 10)
     check_writes_resume(topology, began)
-    assert topology.cluster.json("status")["writes"]["cause"] not in ("large_transaction", "unexplained", "cluster", "disk")
+    assert topology.cluster.json("status")["writes"]["cause"] not in (
+        "large_transaction",
+        "unexplained",
+        "cluster",
+        "disk",
+    )
     assert topology.ledger.commits()[-1].target is not old
     assert now() - began < limit(30) + 5, "a slow source lets a commit through now and then"
 
 
 # ---- volumes
+
 
 @flavours(full=BOTH)
 def test_a_source_with_slow_syncs_is_replaced_but_not_its_successor(world):
@@ -100,7 +119,9 @@ def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
     old, began = topology.source, now()
     with old.volumes.freeze("data") if fault == "hung" else contextlib.nullcontext(old.volumes.fill("data")):
         # InnoDB sometimes aborts on a full volume. The failover then comes before any report of an outage.
-        wait_until(lambda: topology.cluster.json("status")["writes"]["state"] == "down" or not old.process.running, limit(10))
+        wait_until(
+            lambda: topology.cluster.json("status")["writes"]["state"] == "down" or not old.process.running, limit(10)
+        )
         wait_until(lambda: not (topology.heir.read_only and topology.third.read_only), limit(30))
     print(f"replaced after {now() - began:.1f} s")
     assert now() - began < limit(30)
@@ -108,9 +129,12 @@ def test_a_source_whose_data_volume_takes_only_probes_is_replaced(world, fault):
 
 # ---- the path, and the server itself
 
+
 def refuse_the_nodes(server):
     accounts = server.sql("SELECT user, host FROM mysql.user WHERE user LIKE 'holdfast_repl%'")
-    server.sql("SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts))
+    server.sql(
+        "SET sql_log_bin = 0;" + ";".join(f"ALTER USER '{user}'@'{host}' ACCOUNT LOCK" for user, host in accounts)
+    )
     server.kill_sessions("USER LIKE 'holdfast_repl%'")
 
 
@@ -195,11 +219,14 @@ def test_a_large_transaction_does_not_excuse_commits_that_wait_at_the_barrier(wo
 
 # ---- no cause
 
+
 @flavours(full=MARIADB)
 def test_a_stalled_reader_of_the_binlog_causes_no_failover(world):
     topology = Unattended(world, settings=["failover_stall=5"])
     source = topology.source
-    source.sql("SET binlog_format = STATEMENT;" + f"DELETE FROM hf_load.commits WHERE filler = '{'x' * 100_000}';" * 100)
+    source.sql(
+        "SET binlog_format = STATEMENT;" + f"DELETE FROM hf_load.commits WHERE filler = '{'x' * 100_000}';" * 100
+    )
     under_load(topology)
     with source.connect() as reader:
         query = f"\x03/* as a GUI sends it */ SHOW BINLOG EVENTS IN '{source.position()[0]}'".encode()
@@ -226,8 +253,14 @@ def test_a_longer_failover_after_outlasts_the_pause_of_a_machine(world):
 def test_a_cut_between_all_nodes_and_all_servers_causes_no_failover(world):
     topology, network = networked(world)
     for _ in rounds(4):
-        network.add_rules(*(f"from {one.host} to {other.host} blackhole" for node in topology.cluster
-                            for server in topology.servers for one, other in [(node, server), (server, node)]))
+        network.add_rules(
+            *(
+                f"from {one.host} to {other.host} blackhole"
+                for node in topology.cluster
+                for server in topology.servers
+                for one, other in [(node, server), (server, node)]
+            )
+        )
         time.sleep(random.uniform(5, 11))
         network.heal()
         topology.wait_writes()

@@ -1,10 +1,27 @@
 """Set-ups in which a source change would lose commits, or leave two sources. Each is found beforehand."""
+
 import shutil
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_4, MYSQL_9_7, NEWEST, PASSWORD,
-                     SqlError, Topology, flavours, holds_for, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_4,
+    MYSQL_9_7,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    Topology,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 
 pytestmark = pytest.mark.background
 
@@ -32,6 +49,7 @@ def wait_no_failover(topology, reason):
 
 
 # ---- durability
+
 
 @flavours(full=[MARIADB, MYSQL], soak=[*NEWEST, MYSQL_5_7])
 def test_a_candidate_that_has_lost_rows_in_a_crash_is_repaired_or_left_out(world):
@@ -121,8 +139,15 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
     source, middle, leaf = protected.source, protected.heir, protected.third
 
     def set_filter(tables):
-        middle.sql("STOP REPLICA; " + (f"SET GLOBAL replicate_ignore_table = '{tables}'" if middle.is_mariadb else
-                                       f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})") + "; START REPLICA")
+        middle.sql(
+            "STOP REPLICA; "
+            + (
+                f"SET GLOBAL replicate_ignore_table = '{tables}'"
+                if middle.is_mariadb
+                else f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})"
+            )
+            + "; START REPLICA"
+        )
 
     leaf.replicate_from(middle, tls=False)
     wait_until(leaf.replicates)
@@ -149,12 +174,15 @@ def test_a_filter_counts_after_its_removal_and_for_the_servers_below(protected):
 
 # ---- an old source that could commit
 
+
 @flavours(full=MYSQL_5_7, soak=[MARIADB, MARIADB_11])
 def test_an_old_source_without_a_gate_that_starts_writable_is_reported(protected):
     protected.source.kill()
     protected.promote()
     protected.third.start("--read-only=OFF")
-    wait_until(lambda: "second_source" in [problem["kind"] for problem in protected.cluster.json("status")["problems"]], 20)
+    wait_until(
+        lambda: "second_source" in [problem["kind"] for problem in protected.cluster.json("status")["problems"]], 20
+    )
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
@@ -174,8 +202,13 @@ def test_accounts_that_read_only_does_not_stop_are_named(topology):
     topology.enable_failover()
     source.sql("GRANT READ_ONLY ADMIN ON *.* TO web")
     source.sql("ALTER USER report WITH MAX_USER_CONNECTIONS 5")
-    wait_until(lambda: [p for p in topology.cluster.json("status")["problems"]
-                        if p["severity"] == "critical" and "report@%, web@%" in p["text"]])
+    wait_until(
+        lambda: [
+            p
+            for p in topology.cluster.json("status")["problems"]
+            if p["severity"] == "critical" and "report@%, web@%" in p["text"]
+        ]
+    )
     topology.wait_failover_ready()
     topology.load()
     source.kill()
@@ -199,6 +232,7 @@ def test_a_lowered_timeout_is_noticed_within_seconds(topology):
 
 
 # ---- other semi-sync replicas
+
 
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_candidate_with_a_semi_sync_replica_is_refused(topology):
@@ -251,8 +285,10 @@ def test_a_routine_that_ignores_read_only_is_reported(topology):
     old.sql("CREATE SEQUENCE hf_load.ids; CREATE PROCEDURE hf_load.put() SELECT NEXTVAL(hf_load.ids)")
     assert is_reported()
     for definer in ("locked", "strong", "CURRENT_USER"):
-        old.sql(f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
-                "insert into hf_load.commits values (1, 0, '')")
+        old.sql(
+            f"CREATE OR REPLACE DEFINER = {definer} PROCEDURE hf_load.put() "
+            "insert into hf_load.commits values (1, 0, '')"
+        )
         assert is_reported()
     wait_until(lambda: "definers" in topology.conditions(old))
     topology.wait_failover_ready()
@@ -274,6 +310,7 @@ def test_a_replica_whose_transactions_are_read_only_is_no_candidate(topology):
 
 
 # ---- XA
+
 
 @flavours(full=MYSQL, soak=[MARIADB, MARIADB_11])
 def test_a_prepared_xa_transaction_prevents_a_switchover(world):
@@ -321,6 +358,7 @@ def test_an_open_xa_transaction_cannot_be_prepared_after_a_rejoin(protected):
 
 
 # ---- the list of candidates
+
 
 @flavours(full=MARIADB)
 def test_candidates_are_added_and_removed_and_the_highest_priority_wins(world):
@@ -387,6 +425,7 @@ def test_a_server_without_tls_1_2_replicates_from_a_node(protected):
 
 # ---- what no setting of the server prevents; docs/limits.md lists it
 
+
 @flavours(full=BOTH, soak=NEWEST)
 def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world):
     """The source has every setting that Holdfast asks for, but no barrier. max_statement_time is safe."""
@@ -410,6 +449,7 @@ def test_only_mariadb_commits_after_kill_query_on_a_source_that_is_cut_off(world
 
 
 # ---- what is true at first, and then no more
+
 
 @flavours(full=MYSQL)
 def test_a_copy_with_the_same_server_uuid_is_no_candidate(topology):
@@ -560,8 +600,13 @@ def test_no_source_change_runs_unasked_while_the_gtids_have_gone_back(world, top
     def replay_a_row(source, row):
         file, begin = source.position()
         insert(source, row)
-        script = world.run(source.bin / "mysqlbinlog", "--no-defaults", f"--start-position={begin}",
-                           source.dir / "binlog" / file, quiet=True).out
+        script = world.run(
+            source.bin / "mysqlbinlog",
+            "--no-defaults",
+            f"--start-position={begin}",
+            source.dir / "binlog" / file,
+            quiet=True,
+        ).out
         source.sql(f"DELETE FROM hf_load.commits WHERE id = {row}")
         world.mysql(source, input=script)
 
@@ -605,9 +650,11 @@ def test_a_source_that_waits_for_more_acks_than_it_can_get_is_told_the_remedy(wo
 @flavours(full=MYSQL)
 def test_a_replica_with_a_named_channel_is_no_candidate(world, topology):
     replica = topology.heir
-    replica.sql(f"STOP REPLICA; RESET REPLICA ALL; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', "
-                f"SOURCE_PORT={topology.source.port}, SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, "
-                "SOURCE_AUTO_POSITION=1 FOR CHANNEL 'main'; START REPLICA")
+    replica.sql(
+        f"STOP REPLICA; RESET REPLICA ALL; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', "
+        f"SOURCE_PORT={topology.source.port}, SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}', SOURCE_SSL=1, "
+        "SOURCE_AUTO_POSITION=1 FOR CHANNEL 'main'; START REPLICA"
+    )
     wait_until(replica.replicates)
     topology.refused("several_channels", "rejoin", replica)
     wait_until(lambda: "replication" in topology.conditions(replica))
@@ -624,8 +671,11 @@ def test_status_reports_a_source_change_that_the_leader_cannot_end(world, topolo
 
     source = topology.source
     lock_cluster_account("LOCK")  # so the cluster cannot follow this source again
-    runner = world.start(*topology.cluster[1].command(*topology.ops_words("switchover", topology.heir, "--yes")),
-                         log="switch.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    runner = world.start(
+        *topology.cluster[1].command(*topology.ops_words("switchover", topology.heir, "--yes")),
+        log="switch.log",
+        env={"HOLDFAST_PAUSE_AFTER": "closed"},
+    )
     wait_until(lambda: runner.paused)
     runner.kill()
     holds_for(lambda: source.read_only, 31)

@@ -1,10 +1,31 @@
 """What applications notice of a switchover, and the switchovers that the leader runs without a password."""
+
 import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, MYSQL_8_0, MYSQL_8_4, NEWEST, PASSWORD, Haproxy, Pool, Requests,
-                     SqlError, Topology, check_refusal, flavours, holds_for, limit, need, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    NEWEST,
+    PASSWORD,
+    Haproxy,
+    Pool,
+    Requests,
+    SqlError,
+    Topology,
+    check_refusal,
+    flavours,
+    holds_for,
+    limit,
+    need,
+    now,
+    wait_for,
+    wait_until,
+)
 
 
 @pytest.fixture
@@ -15,8 +36,13 @@ def topology(world):
 def by_leader(topology, *words, **options):
     """Runs `holdfast switchover` without a password for the database servers."""
     __tracebackhide__ = True
-    done = topology.world.run("env", "-u", "HOLDFAST_DB_PASSWORD", *topology.cluster.any().command(
-        "switchover", *(getattr(word, "address", word) for word in words)), **options)
+    done = topology.world.run(
+        "env",
+        "-u",
+        "HOLDFAST_DB_PASSWORD",
+        *topology.cluster.any().command("switchover", *(getattr(word, "address", word) for word in words)),
+        **options,
+    )
     topology.update_roles()
     return done
 
@@ -83,12 +109,19 @@ def test_no_session_is_killed_while_a_commit_waits_for_its_ack(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     source = topology.source
     with source.connect("app", password=PASSWORD) as idle:
-        command = world.start(*topology.cluster.any().command(*topology.ops_words("switchover", topology.heir, "--kill")),
-                              env={"HOLDFAST_PAUSE_AFTER": "begun"}, log="switch.log")
+        command = world.start(
+            *topology.cluster.any().command(*topology.ops_words("switchover", topology.heir, "--kill")),
+            env={"HOLDFAST_PAUSE_AFTER": "begun"},
+            log="switch.log",
+        )
         wait_until(lambda: command.paused)
         topology.cables[source].drops_acks = True
-        commit = world.background(source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, '')", user="app", password=PASSWORD)
-        wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'"))
+        commit = world.background(
+            source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, '')", user="app", password=PASSWORD
+        )
+        wait_until(
+            lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%'")
+        )
         command.resume()
         holds_for(lambda: not commit.done() and not source.sql("SELECT 1 FROM hf_load.commits WHERE id = 1"), 2.5)
         idle.sql("DO 1")
@@ -121,7 +154,9 @@ def test_a_dump_that_blocks_the_candidate_is_killed_only_on_request(world, topol
 def test_a_preferred_candidate_that_cannot_catch_up_is_skipped(world, topology):
     _, slow, fit = topology.servers
     for server, priority in (slow, "10"), (fit, "0"):
-        topology.cluster.holdfast("replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops")
+        topology.cluster.holdfast(
+            "replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops"
+        )
     topology.load(topology.source, clients=1)
     with slow.connect("app", password=PASSWORD) as dump:
         dump.sql("LOCK TABLES hf_load.commits READ")
@@ -133,7 +168,9 @@ def test_a_preferred_candidate_that_cannot_catch_up_is_skipped(world, topology):
 @flavours(full=BOTH)
 def test_a_session_that_keeps_a_table_locked_is_killed(world, topology):
     with topology.source.connect("app", password=PASSWORD) as blocker:
-        blocker.sql("SET autocommit = 0; LOCK TABLES hf_load.commits WRITE; INSERT INTO hf_load.commits VALUES (1, 0, '')")
+        blocker.sql(
+            "SET autocommit = 0; LOCK TABLES hf_load.commits WRITE; INSERT INTO hf_load.commits VALUES (1, 0, '')"
+        )
         topology.switch(topology.heir)
     assert not topology.source.sql("SELECT 1 FROM hf_load.commits WHERE id = 1")
 
@@ -145,6 +182,7 @@ def test_the_leader_sends_its_password_only_to_known_servers(world, topology):
 
 
 # ---- the switchover hook
+
 
 @pytest.fixture
 def hooked(world, topology):
@@ -204,6 +242,7 @@ def test_a_hook_that_hangs_delays_no_failover(world, hooked):
 
 
 # ---- stopping the source
+
 
 @flavours(full=BOTH)
 def test_stopping_the_source_switches_over_in_spite_of_a_long_statement(world, topology):

@@ -1,4 +1,5 @@
 """--yes only skips the question whether to continue. Possible data loss has its own option."""
+
 from harness import MARIADB, NEWEST, flavours
 
 
@@ -14,6 +15,8 @@ def test_a_possible_loss_needs_its_own_option_and_is_recorded(topology):
     topology.ops("failover", heir, "--accept-data-loss", "only a rehearsal", "--dry-run")
     assert heir.read_only
 
-    assert "commits that the cluster is missing" in topology.ops("failover", heir, "--accept-data-loss", "db1 burnt").err
+    assert (
+        "commits that the cluster is missing" in topology.ops("failover", heir, "--accept-data-loss", "db1 burnt").err
+    )
     [text] = [alarm["text"] for alarm in cluster.json("alarm", "list") if alarm["kind"] == "loss_accepted"]
     assert "db1 burnt" in text and "commits that the cluster is missing" in text and not heir.read_only

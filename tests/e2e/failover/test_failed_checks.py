@@ -1,4 +1,5 @@
 """A CHECK fails in a command or in the gate. HOLDFAST_BREAK_AT names the place, or the next step."""
+
 import json
 
 from harness import MARIADB, Topology, flavours, wait_until
@@ -24,8 +25,12 @@ def test_the_leader_undoes_or_finishes_the_change_and_says_if_it_cannot(world):
     topology.load()
 
     break_switchover(world, topology, "final")
-    wait_until(lambda: any(row["Kind"] in ("job_fails", "change_unfinished") and "broken_by_test" in str(row)
-                           for row in topology.cluster.leader().rows("SHOW PROBLEMS")))
+    wait_until(
+        lambda: any(
+            row["Kind"] in ("job_fails", "change_unfinished") and "broken_by_test" in str(row)
+            for row in topology.cluster.leader().rows("SHOW PROBLEMS")
+        )
+    )
     world.ledger.wait_commits()
     for node in topology.cluster:  # now without the variable
         node.kill()

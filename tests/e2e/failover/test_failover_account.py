@@ -2,21 +2,38 @@
 
 The other tests of failovers and of the gate run with that account, too (harness/topology.py).
 """
+
 import re
 from pathlib import Path
 
 import pytest
 
-from harness import (ALL, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, PASSWORD, SOURCES,
-                     Topology, flavours, wait_for, wait_until)
+from harness import (
+    ALL,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    PASSWORD,
+    SOURCES,
+    Topology,
+    flavours,
+    wait_for,
+    wait_until,
+)
 from harness.network import Place
 from harness.node import Node
 from harness.sql import Session
 
 
 def accounts(server):
-    return sorted(f"{user}@{host}" for user, host in server.sql(
-        "SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'"))
+    return sorted(
+        f"{user}@{host}"
+        for user, host in server.sql("SELECT User, Host FROM mysql.user WHERE User LIKE 'holdfast_failover%'")
+    )
 
 
 def first_name(cluster):
@@ -30,8 +47,10 @@ def log_in(server, user, password):
 def children(node):
     """The command line and the environment of each program that the node runs."""
     pid = node.process.pid
-    return [(Path(f"/proc/{child}/cmdline").read_text(), Path(f"/proc/{child}/environ").read_text())
-            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+    return [
+        (Path(f"/proc/{child}/cmdline").read_text(), Path(f"/proc/{child}/environ").read_text())
+        for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+    ]
 
 
 def password_of(node, server):
@@ -70,21 +89,27 @@ def test_the_account_is_created_and_nobody_sees_its_password(world):
     assert not cluster.json("check", "--servers", *ops)["blocked"]  # so it is no errant transaction, either
 
     cluster[1].wait_files_equal(source)
-    assert password not in said + "".join(words + environment for node in cluster for words, environment in children(node))
+    assert password not in said + "".join(
+        words + environment for node in cluster for words, environment in children(node)
+    )
     files = [path for node in cluster for path in node.dir.rglob("*") if path.is_file()]
     assert [path for path in files if password.encode() in path.read_bytes()] == []
     assert not any(name.encode() in path.read_bytes() for path in source.binlogs())
 
     page = (SOURCES / "docs/accounts.md").read_text()
-    documented = {name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)}
-    granted = {name.strip() for (line,) in source.sql(f"SHOW GRANTS FOR {name}@'127.0.0.1'")
-               for name in re.match("GRANT (.*) ON ", line)[1].split(",")}
+    documented = {
+        name for cell in re.findall(r"^\| (`[A-Z].*?) \|", page, re.M) for name in re.findall("`(.*?)`", cell)
+    }
+    granted = {
+        name.strip()
+        for (line,) in source.sql(f"SHOW GRANTS FOR {name}@'127.0.0.1'")
+        for name in re.match("GRANT (.*) ON ", line)[1].split(",")
+    }
     assert granted <= documented and not granted & {"INSERT", "DELETE", "CREATE USER", "FILE"}
 
     if source.is_mariadb:  # a source change sends these only after some rewinds
         with log_in(source, name, password) as session:
-            session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; "
-                        "FLUSH QUERY CACHE")
+            session.sql("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = 1000; FLUSH QUERY CACHE")
 
     assert "source repair --account remove" in cluster.holdfast("source", "release", *ops).out
     cluster.holdfast("source", "repair", "--account", "remove")
@@ -97,8 +122,10 @@ def test_no_password_gets_into_the_general_log_or_the_slow_log(world):
     cluster = world.cluster(size=1)
     source = world.server("db1")
     source.add_admin()
-    source.sql(f"SET GLOBAL general_log_file = '{logs[0]}', GLOBAL slow_query_log_file = '{logs[1]}'; "
-               "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0")
+    source.sql(
+        f"SET GLOBAL general_log_file = '{logs[0]}', GLOBAL slow_query_log_file = '{logs[1]}'; "
+        "SET GLOBAL general_log = ON, GLOBAL slow_query_log = ON, GLOBAL long_query_time = 0"
+    )
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
     user = cluster.json("source", "repair", "--account", "create", "--db-user", "ops")["account"]
     ending = password_of(cluster[1], source)[-4:]  # all passwords that Holdfast makes end alike
@@ -165,7 +192,9 @@ def test_the_account_of_a_dba_is_used_and_kept(topology):
     source.add_user("weak", "SELECT, SUPER, REPLICATION CLIENT ON *.*")
     for replica in (topology.heir, topology.third):
         replica.catch_up(source)
-    cluster.refused("missing_privilege: weak .* RELOAD", "source", "repair", "--account", "existing", "--db-user", "weak")
+    cluster.refused(
+        "missing_privilege: weak .* RELOAD", "source", "repair", "--account", "existing", "--db-user", "weak"
+    )
     cluster.refused("login_refused", "sql", "ALTER FAILOVER ACCOUNT 'ops' IDENTIFIED BY 'wrong'")
 
     topology.ops("repair", "--account", "existing")
@@ -212,8 +241,16 @@ def test_an_administrator_cannot_switch_off_the_check_of_the_servers_certificate
     cluster.start()  # so that its programs start with the new settings
     cluster.any().sql(f"ALTER SERVER {stranger.port} SET address = '{stranger.address}', candidate = 1")
     with world.allow_checks():
-        assert "certificate" in wait_until(lambda: [row["Text"] for row in cluster.any().rows("SHOW SERVER CONDITIONS")
-                                                    if int(row["Server_id"]) == stranger.port])[0]
+        assert (
+            "certificate"
+            in wait_until(
+                lambda: [
+                    row["Text"]
+                    for row in cluster.any().rows("SHOW SERVER CONDITIONS")
+                    if int(row["Server_id"]) == stranger.port
+                ]
+            )[0]
+        )
 
 
 @flavours(full=MARIADB)
@@ -224,7 +261,9 @@ def test_the_password_is_encrypted_when_the_cluster_gets_a_secret(world):
     cluster.start()
     source.add_admin()
     cluster.holdfast("source", "protect", source.address, "--db-user", "ops")
-    assert "There is no token" in cluster.holdfast("source", "manage", "--manual", source.address, "--db-user", "ops").out
+    assert (
+        "There is no token" in cluster.holdfast("source", "manage", "--manual", source.address, "--db-user", "ops").out
+    )
 
     def restart_with(secret_file):
         node.stop()

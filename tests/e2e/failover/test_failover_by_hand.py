@@ -2,6 +2,7 @@
 
 No commit that returned is lost. The old source comes back with errant transactions, and they are found.
 """
+
 import random
 import re
 import time
@@ -9,8 +10,25 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, Reader,
-                     flavours, holds_for, printed, rounds, substitute, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    BUILD,
+    MARIADB,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    NEWEST,
+    PASSWORD,
+    Reader,
+    flavours,
+    holds_for,
+    printed,
+    rounds,
+    substitute,
+    wait_for,
+    wait_until,
+)
 from harness.binlog import check_copy
 from harness.ledger import ids_in_files
 
@@ -32,8 +50,11 @@ class Site:
 
     def new_server(self, name):
         server = self.world.server(name)
-        for user, grants in [("follower", "REPLICATION SLAVE, REPLICATION CLIENT"), ("ops", "ALL"),
-                             ("repl", "REPLICATION SLAVE, REPLICATION CLIENT")]:
+        for user, grants in [
+            ("follower", "REPLICATION SLAVE, REPLICATION CLIENT"),
+            ("ops", "ALL"),
+            ("repl", "REPLICATION SLAVE, REPLICATION CLIENT"),
+        ]:
             server.locally(f"CREATE USER {user} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} ON *.* TO {user}")
         return server
 
@@ -56,8 +77,7 @@ class Site:
 
     def compensate(self, *words):
         words = [getattr(word, "address", word) for word in words]
-        return self.cluster[2].holdfast("compensate", *words, "--db-user", "ops",
-                                        "--via", self.cluster[2].address).out
+        return self.cluster[2].holdfast("compensate", *words, "--db-user", "ops", "--via", self.cluster[2].address).out
 
     def check_words(self, server, *words):
         return ["check", server.address, "--db-user", "ops", *words]
@@ -68,6 +88,7 @@ class Site:
 
     def wait_quiet(self):
         """The leader may still commit what it got last, and the others hear of that a moment later."""
+
         def nothing_changes():
             before = self.held()
             time.sleep(0.5)
@@ -134,8 +155,10 @@ def old_source_is_refused(site, old):
     """It comes back, and commits without any cluster. An alarm names it as a replica, and it cannot be the source."""
     cluster = site.cluster
     old.start()
-    old.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE hf_errant;"
-            "CREATE TABLE hf_errant.t (id INT PRIMARY KEY); INSERT INTO hf_errant.t VALUES (1)")
+    old.sql(
+        "SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE hf_errant;"
+        "CREATE TABLE hf_errant.t (id INT PRIMARY KEY); INSERT INTO hf_errant.t VALUES (1)"
+    )
     report = cluster[3].holdfast(*site.check_words(old)).out
     count = int(re.search(r"has (?:at most )?(\d+) transactions that the cluster does not hold", report)[1])
     assert report.count(" Gtid ") == count and "hf_errant" in report and "cannot rejoin" in report
@@ -146,12 +169,18 @@ def old_source_is_refused(site, old):
         old.sql("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos")
     old.replicate_from(cluster[1])
     if old.is_mariadb:
-        wait_until(lambda: re.search("fatal error 1236 .*not in the master.s binlog",
-                                     old.replica_status()["Last_IO_Error"]), 30)
+        wait_until(
+            lambda: re.search("fatal error 1236 .*not in the master.s binlog", old.replica_status()["Last_IO_Error"]),
+            30,
+        )
         assert old.replica_status()["Replica_IO_Running"] == "No"
     # A MySQL source serves it, because these GTIDs do not have its own server_uuid.
-    wait_until(lambda: re.search(rf"errant: replica has errant .*server_id={old.port} .*refused={old.is_mariadb:d}",
-                                 cluster[1].log_text()), 30)
+    wait_until(
+        lambda: re.search(
+            rf"errant: replica has errant .*server_id={old.port} .*refused={old.is_mariadb:d}", cluster[1].log_text()
+        ),
+        30,
+    )
     for node in cluster:
         wait_until(lambda: errant in site.errant_line(node, old), 10)
     listed = [row["errant"] for row in cluster[2].json("server", "list") if row["address"] == old.address]
@@ -181,7 +210,9 @@ def fail_over(site, number, is_listed):
     heir.enable_semi_sync()
     if is_listed:  # the cluster does not choose among several addresses, even a server that could be the source
         site.follow(heir, old)
-        refusal = wait_until(lambda: re.search("run: (holdfast source stop .*)", site.cluster.variable("source_error") or ""))
+        refusal = wait_until(
+            lambda: re.search("run: (holdfast source stop .*)", site.cluster.variable("source_error") or "")
+        )
         site.run_as_printed(refusal[1])
     else:
         site.follow(heir)
@@ -202,11 +233,14 @@ def test_the_steps_of_the_page_make_a_protected_source(world):
     site = Site(world)
     node, old, heir = site.cluster[2], site.source, site.new_server("source2")
     site.cluster.add_user("admin", "admin")
-    elsewhere = SimpleNamespace(world=world, command=lambda: [BUILD / "holdfast", "-h", node.address, "-u", "admin", "-p"])
+    elsewhere = SimpleNamespace(
+        world=world, command=lambda: [BUILD / "holdfast", "-h", node.address, "-u", "admin", "-p"]
+    )
     reader = Reader(elsewhere, {"db1:3306": old, "db2": heir, "db2:3306": heir, "db3:3306": site.second})
     lose_the_source(site, heir, rotate=False)
-    advice = reader.follow(printed("failover.md", "### 1. Stop all writes", "### 2. Choose a replica",
-                                   "### 3. Bring it up to date"))
+    advice = reader.follow(
+        printed("failover.md", "### 1. Stop all writes", "### 2. Choose a replica", "### 3. Bring it up to date")
+    )
     steps = printed("failover.md", "### 4. Promote and protect it", "### 5. Admit clients")
     steps = [step for step in steps if not (heir.is_mariadb and "super_read_only" in step.line)]
     for _, line in steps:  # `compensate` prints the same steps
@@ -374,5 +408,6 @@ def test_compensate_refuses_a_replica_that_is_ahead_and_logs_no_updates(world):
     world.background(source.sql, "INSERT INTO hf_load.commits VALUES (1, 0, 'no ACK')")
     wait_until(lambda: replica.sql("SELECT * FROM hf_load.commits"))
     source.kill()
-    cluster.refused("ahead_of_cluster", "compensate", replica.address, "--db-user", "ops", "--wait", 5,
-                    "--via", cluster[1].address)
+    cluster.refused(
+        "ahead_of_cluster", "compensate", replica.address, "--db-user", "ops", "--wait", 5, "--via", cluster[1].address
+    )

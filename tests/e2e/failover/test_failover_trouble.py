@@ -1,4 +1,5 @@
 """A failover in which more goes wrong than the loss of the source. It still ends with one source."""
+
 import contextlib
 import signal
 import threading
@@ -6,8 +7,24 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_4, NEWEST, PASSWORD, SqlError, Topology, Unattended,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_4,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    Topology,
+    Unattended,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.probe import semi_sync_dump
 from failover.test_auto_failover import pause_guard
 from failover.test_checks import acknowledge_commits_of, count, insert
@@ -15,8 +32,11 @@ from failover.test_checks import acknowledge_commits_of, count, insert
 
 def start_until(world, topology, step, *words):
     """Starts a procedure, which stops after it has recorded this step."""
-    command = world.start(*topology.cluster.followers()[0].command(*topology.ops_words(*words)),
-                          env={"HOLDFAST_PAUSE_AFTER": step}, log="command.log")
+    command = world.start(
+        *topology.cluster.followers()[0].command(*topology.ops_words(*words)),
+        env={"HOLDFAST_PAUSE_AFTER": step},
+        log="command.log",
+    )
     wait_until(lambda: command.paused, what=f"the command reaches the step {step}")
     return command
 
@@ -27,6 +47,7 @@ def stop_following(topology):
 
 
 # ---- candidates that are slow, or fail
+
 
 @pytest.mark.alone
 @flavours(full=MARIADB, soak=NEWEST)
@@ -139,8 +160,18 @@ def test_a_relay_log_with_the_last_copy_of_commits_is_applied(world):
 
 # ---- the source dies during a change, or just after it
 
-@pytest.mark.parametrize("victim, step", [("source", "begun"), ("source", "closed"), ("source", "following"),
-                                          ("heir", "following"), ("heir", "final"), ("heir", "writable")])
+
+@pytest.mark.parametrize(
+    "victim, step",
+    [
+        ("source", "begun"),
+        ("source", "closed"),
+        ("source", "following"),
+        ("heir", "following"),
+        ("heir", "final"),
+        ("heir", "writable"),
+    ],
+)
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_server_dies_for_good_during_a_switchover(world, topology, victim, step):
     topology.enable_failover()
@@ -181,7 +212,8 @@ def test_a_restart_raises_no_alarm_and_a_second_crash_is_survived(world, topolog
 
     def is_protected_whenever_writable():
         read_only, enabled, timeout = source.sql(
-            "SELECT CONCAT(@@read_only), @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_master_timeout")[0]
+            "SELECT CONCAT(@@read_only), @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_master_timeout"
+        )[0]
         return read_only not in ("0", "OFF") or (enabled, timeout) == (1, 2**64 - 1)
 
     holds_for(is_protected_whenever_writable, 3)
@@ -239,9 +271,11 @@ def test_an_address_that_moves_with_the_role_does_not_demote_the_new_source(worl
 def test_scheduled_events_run_after_a_failover_as_before(world, topology):
     old = topology.source
     topology.enable_failover()
-    old.sql("CREATE TABLE hf_load.ticks (id INT AUTO_INCREMENT PRIMARY KEY); SET GLOBAL event_scheduler = ON;"
-            "CREATE EVENT hf_load.runs ON SCHEDULE EVERY 1 SECOND DO INSERT INTO hf_load.ticks VALUES ();"
-            "CREATE EVENT hf_load.rests ON SCHEDULE EVERY 1 SECOND DISABLE DO DELETE FROM hf_load.ticks")
+    old.sql(
+        "CREATE TABLE hf_load.ticks (id INT AUTO_INCREMENT PRIMARY KEY); SET GLOBAL event_scheduler = ON;"
+        "CREATE EVENT hf_load.runs ON SCHEDULE EVERY 1 SECOND DO INSERT INTO hf_load.ticks VALUES ();"
+        "CREATE EVENT hf_load.rests ON SCHEDULE EVERY 1 SECOND DISABLE DO DELETE FROM hf_load.ticks"
+    )
     with old.connect(charset="latin1") as session:
         session.sql("CREATE EVENT hf_load.latin ON SCHEDULE EVERY 1 DAY DO DO 'M\xfcller'")
     facts = "SELECT EVENT_NAME, STATUS, CHARACTER_SET_CLIENT, COLLATION_CONNECTION FROM information_schema.EVENTS"
@@ -295,6 +329,7 @@ def test_the_list_of_events_is_kept_after_a_restart_of_the_source(topology):
 
 
 # ---- an old source, an old runner, a second operator
+
 
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_frozen_source_with_direct_replicas_is_replaced_and_does_not_commit_again(world, topology):
@@ -365,8 +400,9 @@ def test_of_two_operators_who_promote_at_once_one_wins(world, topology):
 @pytest.mark.parametrize("relaxed", ["from its start", "later", "and unknown"])
 def test_a_crashed_replica_that_was_never_prepared_is_not_promoted_unasked(protected, relaxed):
     world, cluster, source = protected.world, protected.cluster, protected.source
-    replica = world.server("db4", config="read_only = ON",
-                           options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"])
+    replica = world.server(
+        "db4", config="read_only = ON", options=[f"--innodb-flush-log-at-trx-commit={int(relaxed == 'later')}"]
+    )
     replica.replicate_from(source, tls=False)
     replica.catch_up(source)
     if relaxed != "and unknown":
@@ -391,7 +427,8 @@ def test_a_direct_replica_with_half_a_transaction_is_promoted(protected):
     heir.replicate_from(source, tls=False)
     wait_until(heir.replicates)
     protected.world.background(
-        source.sql, "BEGIN;" + "INSERT INTO hf_load.large (b) VALUES (REPEAT('x', 1000000));" * 100 + "COMMIT")
+        source.sql, "BEGIN;" + "INSERT INTO hf_load.large (b) VALUES (REPEAT('x', 1000000));" * 100 + "COMMIT"
+    )
     with heir.connect() as session:
         while int(session.rows("SHOW REPLICA STATUS")[0]["Read_Source_Log_Pos"]) < 2000000:
             pass

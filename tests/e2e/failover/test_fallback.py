@@ -1,8 +1,19 @@
 """Managed mode refuses MySQL 5.7 and several GTID domains, and a managed cluster that has them leaves the mode."""
+
 from failover.test_modes import AS_OPS, Shop, problems
 from gate import test_gate_token
-from harness import (MARIADB, MARIADB_11, MYSQL_5_7, MYSQL_8_0, Topology, Unattended, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (
+    MARIADB,
+    MARIADB_11,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    Topology,
+    Unattended,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 
 STRAY = 10  # the limit in docs/modes.md
 
@@ -43,6 +54,7 @@ def accept_protected_mode(cluster):
 
 
 # ---- refusals
+
 
 @flavours(full=[MARIADB, MYSQL_5_7], soak=MARIADB_11)
 def test_no_way_leads_into_managed_mode(world):
@@ -100,6 +112,7 @@ def test_a_waiver_admits_a_candidate_with_another_domain_only_in_protected_mode(
 
 
 # ---- falling back
+
 
 @flavours(default=MARIADB, soak=MARIADB_11)
 def test_a_second_domain_ends_managed_mode_but_not_the_commits(world):

@@ -1,4 +1,5 @@
 """Global settings that a DBA has chosen for applications do not reach the sessions of the procedures."""
+
 from harness import MARIADB, MARIADB_11, MYSQL, Topology, flavours, wait_until
 
 
@@ -10,8 +11,13 @@ def test_a_source_is_protected_and_managed_whatever_the_global_settings_are(worl
     source.add_user("repl")
     replica.replicate_from(source, tls=False)
     replica.catch_up(source)
-    settings = ["sql_quote_show_create = 0", "sql_safe_updates = 1", "autocommit = 0",
-                "completion_type = 'RELEASE'", "sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'"]
+    settings = [
+        "sql_quote_show_create = 0",
+        "sql_safe_updates = 1",
+        "autocommit = 0",
+        "completion_type = 'RELEASE'",
+        "sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'",
+    ]
     for server in (source, replica):
         server.sql("SET " + ", ".join(f"GLOBAL {setting}" for setting in settings))
     # Not on the source: the link of the nodes reads a few rows there, and is not a procedure.

@@ -1,17 +1,30 @@
 """Servers whose GTIDs differ from what their binlogs show: after a restore, an import, or RESET MASTER."""
+
 import re
 import shutil
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, PASSWORD, Topology, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    PASSWORD,
+    Topology,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.unattended import Unattended
 
 ACCOUNTS = "CREATE DATABASE bank; CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT)"
 
 
 # ---- MariaDB
+
 
 @flavours(full=MARIADB, soak=MARIADB_11)
 def test_an_old_source_does_not_get_the_transactions_of_an_imported_binlog_again(world, topology):
@@ -86,8 +99,9 @@ def test_a_copy_of_a_source_does_not_get_a_domain_again_that_this_source_never_l
     topology.ops("rejoin", old)
     topology.update_roles()
     new.sql("INSERT INTO bank.accounts VALUES (2, 0)")
-    topology.cluster.holdfast("replica", "add", copy.address, "--replace", "--from", new.address, "--yes",
-                              "--db-user", "ops")
+    topology.cluster.holdfast(
+        "replica", "add", copy.address, "--replace", "--from", new.address, "--yes", "--db-user", "ops"
+    )
     topology.check_all_equal()
 
     of_a_dump = new.value("SELECT @@gtid_binlog_pos")
@@ -143,6 +157,7 @@ def test_a_former_source_that_was_restored_beside_its_binlog_skips_no_commit(wor
 
 
 # ---- MySQL
+
 
 @flavours(full=MYSQL, soak=MYSQL_8_0)
 def test_a_source_that_was_restored_without_its_binlog_is_replaced_like_any_other(world):
@@ -215,6 +230,7 @@ def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, prot
 
 # ---- a cluster that follows another one
 
+
 @flavours(full=BOTH)
 def test_a_second_cluster_learns_the_gtids_that_no_file_of_a_source_shows(world, topology):
     upper, lower = topology.cluster, world.cluster(1, first_id=7)
@@ -240,6 +256,7 @@ def test_a_second_cluster_learns_the_gtids_that_no_file_of_a_source_shows(world,
 
 
 # ---- an old source that is restored beside its binlog files
+
 
 def copy_a_replica_and_commit(topology):
     """Returns the copy. It lacks one row; the first 100 rows, which a rejoin always compares, are complete."""

@@ -1,12 +1,29 @@
 """Applications behind the HAProxy of `holdfast generate haproxy`, while nodes die, hang or are cut off."""
+
 import re
 import shutil
 import time
 
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, Clients, Haproxy, MARIADB, MYSQL, Power, SqlError, Topology, flavours,
-                     holds_for, limit, need_program, printed_line, wait_for, wait_until)
+from harness import (
+    BOTH,
+    DEFAULT_RECOVERY,
+    Clients,
+    Haproxy,
+    MARIADB,
+    MYSQL,
+    Power,
+    SqlError,
+    Topology,
+    flavours,
+    holds_for,
+    limit,
+    need_program,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 from harness.process import children_of
 
 from .test_client_drain import by_leader
@@ -53,6 +70,7 @@ def routing_problems(cluster):
 
 def give_role(cluster, node, leads):
     """A transfer has one second. On a busy disk, storing the new term can take longer."""
+
     def has_role():
         if (cluster.leader() is node) != leads:
             cluster.holdfast("member", "lead", str(node.id if leads else cluster.followers()[0].id))
@@ -167,8 +185,11 @@ def test_new_clients_reach_only_the_source_while_other_servers_still_count_as_up
 @flavours(full=MARIADB)
 def test_between_two_sources_there_is_no_last_source_to_keep(world, topology):
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
-    command = world.start(*cluster[1].command(*topology.ops_words("switchover", topology.heir, "--wait", "30")),
-                          env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="switch.log")
+    command = world.start(
+        *cluster[1].command(*topology.ops_words("switchover", topology.heir, "--wait", "30")),
+        env={"HOLDFAST_PAUSE_AFTER": "closed"},
+        log="switch.log",
+    )
     wait_until(lambda: command.paused)
     wait_for(lambda: haproxy.up("source"), [])
     assert cluster[1].get(f"/source/{topology.source.address}").status == 404
@@ -235,7 +256,9 @@ def test_a_replaced_node_makes_the_file_outdated_until_it_is_generated_again(wor
     cluster, haproxy = topology.cluster, Haproxy(world, topology)
 
     def outdated():
-        return [problem["text"] for problem in cluster.json("status")["problems"] if problem["kind"] == "proxy_outdated"]
+        return [
+            problem["text"] for problem in cluster.json("status")["problems"] if problem["kind"] == "proxy_outdated"
+        ]
 
     holds_for(lambda: not outdated(), 6)
     node = cluster.followers()[0]
@@ -268,7 +291,9 @@ def test_a_candidate_that_has_moved_since_the_file_was_generated_is_only_reporte
         cluster.holdfast("replica", "set", server.address, "--candidate", "--priority", priority, "--db-user", "ops")
     topology.enable_failover()
     haproxy.process.kill()
-    haproxy.config.write_text(haproxy.config.read_text().replace(f"{moved.address}@127.0.0.1", f"{moved.address}@10.0.0.9"))
+    haproxy.config.write_text(
+        haproxy.config.read_text().replace(f"{moved.address}@127.0.0.1", f"{moved.address}@10.0.0.9")
+    )
     haproxy.start()
     wait_for(lambda: routing_problems(cluster), {"proxy_outdated"})
     by_leader(topology)
@@ -280,8 +305,13 @@ def test_a_candidate_that_has_moved_since_the_file_was_generated_is_only_reporte
 def test_haproxy_starts_although_a_name_no_longer_resolves(world, topology):
     haproxy = Haproxy(world, topology)
     haproxy.process.kill()
-    haproxy.config.write_text(re.sub(r"(?m)^( *server \S+) 127.0.0.1(:\d+ init-addr libc,\d)", r"\1 retired.invalid\2",
-                                     haproxy.config.read_text()))
+    haproxy.config.write_text(
+        re.sub(
+            r"(?m)^( *server \S+) 127.0.0.1(:\d+ init-addr libc,\d)",
+            r"\1 retired.invalid\2",
+            haproxy.config.read_text(),
+        )
+    )
     assert "retired.invalid" in haproxy.config.read_text()
     haproxy.start()
     wait_for(haproxy.writers.reaches, topology.source.port)
@@ -302,8 +332,11 @@ def test_new_readers_wait_when_their_replicas_have_just_stopped(world, topology)
 @flavours(full=MARIADB)
 def test_a_reload_does_not_strand_the_clients_that_wait_for_a_switchover(world, topology):
     haproxy, new = Haproxy(world, topology), topology.heir
-    command = world.start(*topology.cluster.any().command(*topology.ops_words("switchover", new)),
-                          env={"HOLDFAST_PAUSE_AFTER": "begun"}, log="switch.log")
+    command = world.start(
+        *topology.cluster.any().command(*topology.ops_words("switchover", new)),
+        env={"HOLDFAST_PAUSE_AFTER": "begun"},
+        log="switch.log",
+    )
     wait_until(lambda: command.paused and not haproxy.up("waiting"))
     client = world.background(haproxy.writers.connect, 10)
     holds_for(lambda: not client.done(), 0.5)

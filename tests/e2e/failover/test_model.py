@@ -1,12 +1,16 @@
 """The simulator's model of MySQL (tests/sim/service/mysqld.h) answers a failover as a real server does."""
+
 import re
 
 from harness import MYSQL_8_4, SqlError, flavours
 from harness.programs import built
 
 # These depend on the time, on the identity of the servers, or on the nodes, which this test does not have.
-VOLATILE = re.compile("gtid_executed|_Gtid_Set|uuid|^id$|server_id|^Source_(Host|Port|User)$|_Pos$|_File$|^Uptime$|"
-                      "_clients$|^Source_Retry_Count$|lsn|_State$|^Seconds_Behind", re.I)
+VOLATILE = re.compile(
+    "gtid_executed|_Gtid_Set|uuid|^id$|server_id|^Source_(Host|Port|User)$|_Pos$|_File$|^Uptime$|"
+    "_clients$|^Source_Retry_Count$|lsn|_State$|^Seconds_Behind",
+    re.I,
+)
 
 
 def recorded_statements(world):
@@ -33,15 +37,22 @@ def differences(session, statement, answer):
         return rows if answer == "" and rows else []
     columns, *expected = (line.split("\t") for line in answer.split("\n"))
     if columns == ["Variable_name", "Value"]:  # the model has only the variables that Holdfast uses
-        return [(name, dict(rows).get(name)) for name, value in expected
-                if name not in dict(rows) or (dict(rows)[name] != value and not VOLATILE.search(name))]
+        return [
+            (name, dict(rows).get(name))
+            for name, value in expected
+            if name not in dict(rows) or (dict(rows)[name] != value and not VOLATILE.search(name))
+        ]
     if statement == "SHOW GRANTS":
         return []
     if len(rows) != len(expected):
         return [rows]
     places = [at if name == "-" else session.columns.index(name) for at, name in enumerate(columns)]
-    return [(name, row[place]) for row, values in zip(rows, expected)
-            for name, place, value in zip(columns, places, values) if row[place] != value and not VOLATILE.search(name)]
+    return [
+        (name, row[place])
+        for row, values in zip(rows, expected)
+        for name, place, value in zip(columns, places, values)
+        if row[place] != value and not VOLATILE.search(name)
+    ]
 
 
 @flavours(full=MYSQL_8_4)
@@ -53,13 +64,17 @@ def test_a_real_replica_gives_the_answers_of_the_model(world):
     replica.catch_up(source)
     if not replica.sql("SHOW VARIABLES LIKE 'rpl_semi_sync_source_enabled'"):
         replica.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
-    replica.sql("SET GLOBAL super_read_only = ON, event_scheduler = OFF, rpl_semi_sync_source_enabled = OFF, "
-                "rpl_semi_sync_source_timeout = DEFAULT, sync_binlog = 1, innodb_flush_log_at_trx_commit = 1")
+    replica.sql(
+        "SET GLOBAL super_read_only = ON, event_scheduler = OFF, rpl_semi_sync_source_enabled = OFF, "
+        "rpl_semi_sync_source_timeout = DEFAULT, sync_binlog = 1, innodb_flush_log_at_trx_commit = 1"
+    )
     found, count = {}, 0
     with replica.connect(timeout=10) as session:
         for statement, answer in recorded_statements(world):
             count += 1
             if different := differences(session, statement, answer):
                 found[statement] = answer, different
-    assert not found, "\n".join(f"{statement}\n  model: {answer!r}\n  real: {real}" for statement, (answer, real) in found.items())
+    assert not found, "\n".join(
+        f"{statement}\n  model: {answer!r}\n  real: {real}" for statement, (answer, real) in found.items()
+    )
     assert count > 61 and not replica.read_only and not replica.sql("SHOW REPLICA STATUS")

@@ -1,10 +1,22 @@
 """What each mode does and refuses, the preflight before managed mode, and waivers."""
+
 import re
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Unattended, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    PASSWORD,
+    Unattended,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.pages import printed
 
 pytestmark = pytest.mark.background
@@ -44,8 +56,10 @@ class Shop:
         return self.cluster.holdfast(*command.replace("USER", "ops").split()[1:], **options)
 
     def settings(self):
-        return [(server.rows("SHOW GLOBAL VARIABLES"), server.rows("SELECT User, Host FROM mysql.user"))
-                for server in self.servers]
+        return [
+            (server.rows("SHOW GLOBAL VARIABLES"), server.rows("SELECT User, Host FROM mysql.user"))
+            for server in self.servers
+        ]
 
 
 def problems(cluster):
@@ -53,6 +67,7 @@ def problems(cluster):
 
 
 # ---- copy mode
+
 
 @flavours(default=MARIADB, full=MYSQL)
 def test_copy_mode_acknowledges_only_on_request(world):
@@ -109,11 +124,19 @@ def test_after_a_return_to_copy_mode_the_cluster_acknowledges_while_the_source_w
 
 # ---- protected mode
 
+
 @flavours(default=MYSQL, soak=[MARIADB, MYSQL_8_0, MYSQL_5_7])
-@pytest.mark.parametrize("options", [
-    pytest.param([], id="usual"),
-    pytest.param(["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"], id="no_profile",
-                 marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "options",
+    [
+        pytest.param([], id="usual"),
+        pytest.param(
+            ["--log-slave-updates=OFF", "--binlog-format=MIXED", "--binlog-checksum=NONE"],
+            id="no_profile",
+            marks=pytest.mark.full,
+        ),
+    ],
+)
 def test_a_lost_source_is_replaced_with_the_one_command_that_status_prints(world, options):
     shop = Shop(world, options).protect()
     cluster, old = shop.cluster, shop.source
@@ -146,7 +169,9 @@ def test_a_switchover_needs_to_know_that_the_old_source_restarts_read_only(world
     shop = Shop(world).protect("--no-account")
     cluster, old, new = shop.cluster, shop.source, shop.replicas[0]
     assert cluster.variable("failover_account") == "no"
-    assert not [server for server in shop.servers if server.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast_fail%'")]
+    assert not [
+        server for server in shop.servers if server.sql("SELECT 1 FROM mysql.user WHERE User LIKE 'holdfast_fail%'")
+    ]
     before = shop.settings()
     cluster.refused("fact_not_confirmed: --assume starts-read-only", "switchover", new.address, "--yes", *AS_OPS)
     assert shop.settings() == before
@@ -155,7 +180,10 @@ def test_a_switchover_needs_to_know_that_the_old_source_restarts_read_only(world
         config.write("read_only = ON\n")
     new.restart()
     wait_until(new.replicates)
-    assert f"Once {new.address} is the source, remove read_only" in shop.ops("switchover", new, "--assume", "starts-read-only").out
+    assert (
+        f"Once {new.address} is the source, remove read_only"
+        in shop.ops("switchover", new, "--assume", "starts-read-only").out
+    )
     assert "option_file (advises)" in shop.ops("check").out
 
     new.restart()  # nobody has followed that advice
@@ -190,8 +218,11 @@ def test_after_a_promotion_by_hand_the_cluster_follows_as_the_refused_repair_say
 def test_an_old_source_that_crashes_during_a_switchover_restarts_read_only(world):
     shop = Shop(world).protect()
     old, new = shop.source, shop.replicas[0]
-    runner = world.start(*shop.cluster[1].command("switchover", new.address, *AS_OPS), log="switchover.log",
-                         env={"HOLDFAST_PAUSE_AFTER": "final"})
+    runner = world.start(
+        *shop.cluster[1].command("switchover", new.address, *AS_OPS),
+        log="switchover.log",
+        env={"HOLDFAST_PAUSE_AFTER": "final"},
+    )
     wait_until(lambda: runner.paused)
     old.kill()
     runner.resume()
@@ -208,8 +239,9 @@ def test_a_write_on_an_old_source_after_a_switchover_counts_as_possible_loss(wor
     old.sql("INSERT INTO hf_load.commits VALUES (1, 0, 'confirmed')")
     old.kill()
     old.start()
-    shop.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes",
-                         "--assume", "never-released", *AS_OPS)
+    shop.cluster.refused(
+        "loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--assume", "never-released", *AS_OPS
+    )
 
 
 @flavours(full=BOTH)
@@ -267,7 +299,9 @@ def test_a_candidate_with_the_innodb_binlog_is_refused_in_advance(world):
     candidate.cable = world.cable(candidate)
     shop.protect("--no-account")
     shop.source.kill()
-    candidate.cable.replace("SELECT 'binlog_storage_engine' AS Variable_name, 'innodb' AS Value", matching="storage._engine")
+    candidate.cable.replace(
+        "SELECT 'binlog_storage_engine' AS Variable_name, 'innodb' AS Value", matching="storage._engine"
+    )
     shop.cluster.refused("log_bin: storage engine", "failover", candidate.address, "--dry-run", *AS_OPS)
 
 
@@ -302,10 +336,18 @@ def test_status_reports_a_second_master(world):
     shop = Shop(world).protect()
     other = world.server("other")
     other.add_user("repl")
-    shop.source.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{other.host}', SOURCE_PORT={other.port}, "
-                    f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}'; START REPLICA IO_THREAD")
-    wait_until(lambda: [problem for problem in shop.cluster.json("status")["problems"]
-                        if "second_master" in problem["subject"] and other.address in problem["text"]], 120)
+    shop.source.sql(
+        f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{other.host}', SOURCE_PORT={other.port}, "
+        f"SOURCE_USER='repl', SOURCE_PASSWORD='{PASSWORD}'; START REPLICA IO_THREAD"
+    )
+    wait_until(
+        lambda: [
+            problem
+            for problem in shop.cluster.json("status")["problems"]
+            if "second_master" in problem["subject"] and other.address in problem["text"]
+        ],
+        120,
+    )
 
 
 @flavours(full=MARIADB)
@@ -355,16 +397,20 @@ def test_from_copy_mode_with_a_plain_replication_account_through_a_failover(worl
 
 # ---- entering managed mode
 
+
 @flavours(default=MARIADB, full=BOTH)
 def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
     shop = Shop(world)
     source, (first, second) = shop.source, shop.replicas
-    source.sql("CREATE DATABASE app; CREATE TABLE app.searchindex (id INT) ENGINE=MyISAM; INSERT INTO app.searchindex VALUES (1);"
-               + "INSERT INTO app.searchindex SELECT * FROM app.searchindex;" * 17 + "CREATE TABLE app.t (id INT);"
-               "CREATE PROCEDURE app.p() INSERT INTO app.t VALUES (1);"
-               "CREATE TRIGGER app.g BEFORE INSERT ON app.t FOR EACH ROW SET NEW.id = 2;"
-               "CREATE EVENT app.e ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO CALL app.p();"
-               "SET GLOBAL binlog_format = MIXED")
+    source.sql(
+        "CREATE DATABASE app; CREATE TABLE app.searchindex (id INT) ENGINE=MyISAM; INSERT INTO app.searchindex VALUES (1);"
+        + "INSERT INTO app.searchindex SELECT * FROM app.searchindex;" * 17
+        + "CREATE TABLE app.t (id INT);"
+        "CREATE PROCEDURE app.p() INSERT INTO app.t VALUES (1);"
+        "CREATE TRIGGER app.g BEFORE INSERT ON app.t FOR EACH ROW SET NEW.id = 2;"
+        "CREATE EVENT app.e ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY DO CALL app.p();"
+        "SET GLOBAL binlog_format = MIXED"
+    )
     for replica in shop.replicas:
         replica.catch_up(source)
     first.sql("SET GLOBAL binlog_checksum = NONE")
@@ -375,7 +421,10 @@ def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
     refused = shop.ops("source", "manage", *shop.servers, check=False)
     assert refused.status == 1 and "app.searchindex" in refused.text
     assert re.findall(r"(\S+:\d+): .*\[(\w+)\]\n *Fix: \w", refused.text) == [
-        (source.address, "binlog_format"), (first.address, "binlog_checksum"), (second.address, "replication")]
+        (source.address, "binlog_format"),
+        (first.address, "binlog_checksum"),
+        (second.address, "replication"),
+    ]
     source.sql("SET GLOBAL binlog_format = ROW")
     shop.ops("source", "manage", source, first, "--waive", "binlog_checksum", "--dry-run")
     source.sql("SET GLOBAL binlog_format = MIXED")
@@ -397,6 +446,7 @@ def test_the_preflight_lists_every_obstacle_before_anything_changes(world):
 
 
 # ---- managed mode
+
 
 @flavours(full=MARIADB, soak=BOTH)
 def test_leaving_the_profile_ends_failovers_but_not_commits_until_the_check_is_waived(world):
@@ -431,8 +481,10 @@ def test_strict_gtids_last_and_a_harmless_statement_costs_no_candidate(world):
     topology.load()
     heir.restart()
     assert [int(server.value("SELECT @@gtid_strict_mode")) for server in topology.servers] == [1, 1, 1]
-    heir.sql("FLUSH PRIVILEGES; OPTIMIZE TABLE hf_load.commits; "
-             f"SET GLOBAL log_bin_compress = ON; ANALYZE TABLE /* {'x' * 300} */ hf_load.commits")
+    heir.sql(
+        "FLUSH PRIVILEGES; OPTIMIZE TABLE hf_load.commits; "
+        f"SET GLOBAL log_bin_compress = ON; ANALYZE TABLE /* {'x' * 300} */ hf_load.commits"
+    )
     topology.set("waive=writable")  # the checks must not rely on the gate's report
     third.sql("CREATE DATABASE errant")
     wait_until(lambda: "errant" in topology.conditions(third))

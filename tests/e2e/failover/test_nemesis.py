@@ -6,6 +6,7 @@ some faults last, and commits must resume in the promised time.
 HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
 HOLDFAST_CUTS is the number of machines that lose power in test_power_cuts, for each flavour.
 """
+
 import contextlib
 import itertools
 import os
@@ -17,8 +18,24 @@ from datetime import datetime
 
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, PASSWORD, Attended, Haproxy, Power,
-                     SqlError, Unattended, flavours, limit, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    DEFAULT_RECOVERY,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    PASSWORD,
+    Attended,
+    Haproxy,
+    Power,
+    SqlError,
+    Unattended,
+    flavours,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.probe import wait_barrier
 from harness.register import Register, judge, need_porcupine
 
@@ -54,7 +71,9 @@ class Faults:
         return {}
 
     def leader(self):
-        return next((node for node in self.nodes if self.own_status(node).get("Holdfast_leads") == "yes"), self.nodes[0])
+        return next(
+            (node for node in self.nodes if self.own_status(node).get("Holdfast_leads") == "yes"), self.nodes[0]
+        )
 
     def any_server(self, dice):
         return self.source() if dice.random() < 0.7 else self.replica(dice)
@@ -166,8 +185,9 @@ class Faults:
         yield from self.cut(self.seconds(dice), self.any_server(dice), self.nodes)
 
     def node_is_cut_off(self, dice):
-        yield from self.cut(self.seconds(dice), self.any_node(dice),
-                            dice.choice([self.nodes, self.servers, self.nodes + self.servers]))
+        yield from self.cut(
+            self.seconds(dice), self.any_node(dice), dice.choice([self.nodes, self.servers, self.nodes + self.servers])
+        )
 
     def site_is_cut_off(self, dice):
         """The source and one node still reach each other."""
@@ -224,8 +244,9 @@ class Faults:
 
     def switchover_is_hit_at_a_step(self, dice):
         old, new = self.source(), self.replica(dice)
-        command = self.start_command(dice, *self.topology.ops_words("switchover", new),
-                                     env={"HOLDFAST_PAUSE_AFTER": dice.choice(STEPS)})
+        command = self.start_command(
+            dice, *self.topology.ops_words("switchover", new), env={"HOLDFAST_PAUSE_AFTER": dice.choice(STEPS)}
+        )
         yield lambda: not command.running or command.paused
         victim = dice.choice([old, new, self.leader(), None])
         if not victim:
@@ -238,7 +259,7 @@ class Faults:
         yield lambda: not command.running
 
     def failover_is_hit_at_a_step(self, dice):
-        old, leader, later = self.source(), self.leader(), STEPS[dice.randrange(len(STEPS)):]
+        old, leader, later = self.source(), self.leader(), STEPS[dice.randrange(len(STEPS)) :]
         number, deadline, status = self.own_status(leader).get("Holdfast_change_number"), now() + 8, {}
 
         def has_reached_step():
@@ -267,8 +288,11 @@ class Faults:
 
     def several_lose_power(self, dice):
         everything = self.nodes + self.servers
-        yield from self.outage(self.in_any_order(dice, dice.choice(
-            [self.nodes, everything, [self.source(), self.leader()], dice.sample(everything, 3)])))
+        yield from self.outage(
+            self.in_any_order(
+                dice, dice.choice([self.nodes, everything, [self.source(), self.leader()], dice.sample(everything, 3)])
+            )
+        )
 
     def all_lose_power_and_the_source_stays_down(self, dice):
         """The source returns only when another one takes writes, so it cannot have supplied any commit."""
@@ -298,7 +322,9 @@ class Faults:
     def large_packets_stay_lost(self, dice):
         source = self.source()
         self.network.lose_large_packets(source, *dice.choice([self.nodes, [self.leader()], dice.sample(self.nodes, 2)]))
-        self.world.background(source.sql, f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, REPEAT('x', 2000))")
+        self.world.background(
+            source.sql, f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, REPEAT('x', 2000))"
+        )
         yield from self.commits_resume()
         self.network.heal()
 
@@ -312,15 +338,33 @@ class Faults:
     UNATTENDED_KINDS = [disk_stays_hung, large_packets_stay_lost, source_stays_silent_and_a_node_is_blind]
     POWER_KINDS = [server_loses_power, replica_loses_power, node_loses_power, several_lose_power]
     BARRIER_KINDS = [queries_time_out, sessions_are_killed, operator_shuts_down]  # semi-sync alone loses commits
-    KINDS = [server_crashes, server_crashes, server_is_down, server_freezes, server_reboots, node_crashes,
-             node_freezes, server_is_cut_off, node_is_cut_off, site_is_cut_off, packets_go_one_way, leader_changes,
-             operator_switches, switchover_is_hit_at_a_step, failover_is_hit_at_a_step, *POWER_KINDS, *BARRIER_KINDS]
+    KINDS = [
+        server_crashes,
+        server_crashes,
+        server_is_down,
+        server_freezes,
+        server_reboots,
+        node_crashes,
+        node_freezes,
+        server_is_cut_off,
+        node_is_cut_off,
+        site_is_cut_off,
+        packets_go_one_way,
+        leader_changes,
+        operator_switches,
+        switchover_is_hit_at_a_step,
+        failover_is_hit_at_a_step,
+        *POWER_KINDS,
+        *BARRIER_KINDS,
+    ]
 
     def play_round(self, dice, kinds):
         """Each fault has dice of its own, so that the timing does not change what a seed means."""
         self.world.note("the faults:", ", ".join(kind.__name__ for kind in kinds))
         self.killed, began = {}, now()
-        waits = {kind(self, random.Random(dice.random())): began + dice.uniform(0, 2 * n) for n, kind in enumerate(kinds)}
+        waits = {
+            kind(self, random.Random(dice.random())): began + dice.uniform(0, 2 * n) for n, kind in enumerate(kinds)
+        }
         while waits:
             assert now() < began + limit(120), f"these do not end: {[fault.__name__ for fault in waits]}"
             for fault, wait in list(waits.items()):
@@ -343,7 +387,8 @@ class ProtectedFaults(Faults):
         is_idle = False
         with contextlib.suppress(SqlError, OSError):
             is_idle = not server.sql(
-                "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'app' AND INFO LIKE 'INSERT%'", timeout=2)
+                "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'app' AND INFO LIKE 'INSERT%'", timeout=2
+            )
         yield from super().reboot(server, seconds) if is_idle else self.crash(server, seconds)
         server.keep_clients_away("reboot", False)
 
@@ -357,8 +402,13 @@ class ProtectedFaults(Faults):
         operator.failover_env = {}
         yield 0.1  # a command may just be starting
         command = operator.process
-        yield lambda: operator.is_paused or not (command and command.running and "failover" in command.argv) or \
-            now() > deadline + limit(12)
+        yield (
+            lambda: (
+                operator.is_paused
+                or not (command and command.running and "failover" in command.argv)
+                or now() > deadline + limit(12)
+            )
+        )
         if command and "failover" in command.argv:
             leader = self.leader()
             address = self.own_status(leader).get("Holdfast_change_to")
@@ -397,11 +447,23 @@ class ProtectedFaults(Faults):
         yield self.is_replaced(old)
         old.resume()
 
-    LASTING_KINDS = [source_stays_down, source_stays_cut_off, source_stays_frozen,
-                     Faults.all_lose_power_and_the_source_stays_down]
-    KINDS = [failover_is_hit_at_a_step] * 3 + [kind for kind in Faults.KINDS if kind not in (
-        Faults.operator_switches, Faults.switchover_is_hit_at_a_step, Faults.failover_is_hit_at_a_step,
-        *Faults.BARRIER_KINDS)]
+    LASTING_KINDS = [
+        source_stays_down,
+        source_stays_cut_off,
+        source_stays_frozen,
+        Faults.all_lose_power_and_the_source_stays_down,
+    ]
+    KINDS = [failover_is_hit_at_a_step] * 3 + [
+        kind
+        for kind in Faults.KINDS
+        if kind
+        not in (
+            Faults.operator_switches,
+            Faults.switchover_is_hit_at_a_step,
+            Faults.failover_is_hit_at_a_step,
+            *Faults.BARRIER_KINDS,
+        )
+    ]
 
 
 class Clients:
@@ -435,11 +497,13 @@ class Nemesis:
         """
         self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
         self.network = self.power.network
-        self.topology = Unattended(world, network=self.network, options=DEFAULT_RECOVERY, http="tls" if has_proxy else True)
+        self.topology = Unattended(
+            world, network=self.network, options=DEFAULT_RECOVERY, http="tls" if has_proxy else True
+        )
         self.topology.set("failover_pause=0")  # flap protection is outside the promise
         self.power.sync()
         self.faults = Faults(self.topology, self.power)
-        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10**6))
         self.dice, self.rounds = random.Random(self.seed), 0
         self.read = {}  # the id of each row that a client has read, and where
         self.backup, self.rebuilds = None, 0
@@ -449,7 +513,8 @@ class Nemesis:
     def start_clients(self):
         def read(server):
             return lambda session: self.read.update(
-                (row[0], server) for row in session.sql("SELECT id FROM commits ORDER BY id DESC LIMIT 20"))
+                (row[0], server) for row in session.sql("SELECT id FROM commits ORDER BY id DESC LIMIT 20")
+            )
 
         def change_table(session):
             session.sql("INSERT INTO altered (id) VALUES (1)")
@@ -461,16 +526,19 @@ class Nemesis:
 
         topology, clients = self.topology, Clients(self.world)
         if self.mixed:
-            topology.source.sql("USE hf_load; DROP TABLE IF EXISTS unsafe, altered; CREATE TABLE altered (id INT);"
-                                "CREATE TABLE unsafe (id BIGINT PRIMARY KEY) ENGINE=MyISAM")
+            topology.source.sql(
+                "USE hf_load; DROP TABLE IF EXISTS unsafe, altered; CREATE TABLE altered (id INT);"
+                "CREATE TABLE unsafe (id BIGINT PRIMARY KEY) ENGINE=MyISAM"
+            )
         # Each writer begins at another server, and goes on to the next one after an error or two seconds.
         for n, server in enumerate(topology.servers):
             topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
             clients.add(server, read(server))
             if self.mixed:
                 clients.add(server, change_table)
-                clients.add(server, lambda session: session.sql(
-                    f"INSERT INTO unsafe VALUES ({next(self.world.ledger.ids)})"))
+                clients.add(
+                    server, lambda session: session.sql(f"INSERT INTO unsafe VALUES ({next(self.world.ledger.ids)})")
+                )
         return clients
 
     def rebuild(self, server):
@@ -497,8 +565,10 @@ class Nemesis:
     def check_replicas(self, refused):
         """A crashed source that stays the source may have MyISAM rows that its binlog lacks. Nobody can help that."""
         topology = self.topology
-        resumed = any(commit.began > self.faults.killed.get(commit.target, now())
-                      for commit in self.world.ledger.commits(topology.began))
+        resumed = any(
+            commit.began > self.faults.killed.get(commit.target, now())
+            for commit in self.world.ledger.commits(topology.began)
+        )
         if self.mixed and resumed:
             topology.source.sql("DROP TABLE hf_load.unsafe")
         for replica in {topology.heir, topology.third} - set(refused):
@@ -544,9 +614,11 @@ class Nemesis:
         topology.wait_whole()
 
     def print_counts(self):
-        print(f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts on "
-              f"{self.power.file_system}, {self.topology.number} source changes, {len(self.world.ledger.commits())} "
-              f"commits, {len(self.read)} rows read, {self.judged} operations judged, {self.rebuilds} rebuilds")
+        print(
+            f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts on "
+            f"{self.power.file_system}, {self.topology.number} source changes, {len(self.world.ledger.commits())} "
+            f"commits, {len(self.read)} rows read, {self.judged} operations judged, {self.rebuilds} rebuilds"
+        )
 
 
 class ProtectedNemesis:
@@ -559,14 +631,16 @@ class ProtectedNemesis:
         self.topology = Attended(world, network=self.power.network, options=options, account=account)
         self.power.sync()
         self.faults = ProtectedFaults(self.topology, self.power)
-        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10 ** 6))
+        self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10**6))
         self.dice, self.rounds, self.windows, self.failovers = random.Random(self.seed), 0, set(), set()
 
     def excuse_loss_windows(self):
         for alarm in self.topology.cluster.json("alarm", "list"):
             if alarm["kind"] == "loss_window":
-                since, until = (datetime.strptime(alarm[end], "%Y-%m-%dT%H:%M:%S%z").timestamp() - time.time() + now()
-                                for end in ("since", "until"))
+                since, until = (
+                    datetime.strptime(alarm[end], "%Y-%m-%dT%H:%M:%S%z").timestamp() - time.time() + now()
+                    for end in ("since", "until")
+                )
                 self.world.ledger.excuse(self.topology.operator.servers[alarm["source"]], since, until + 1)
                 self.windows.add(alarm["id"])
 
@@ -586,18 +660,22 @@ class ProtectedNemesis:
         self.excuse_loss_windows()
         topology.check_all_equal()
         topology.check_one_source()
-        self.failovers.update(row["Number"] for row in topology.cluster.any().rows("SHOW SOURCE CHANGES")
-                              if row["Step"] == "done")
+        self.failovers.update(
+            row["Number"] for row in topology.cluster.any().rows("SHOW SOURCE CHANGES") if row["Step"] == "done"
+        )
 
     def play(self, seconds):
         dice, began, operator = self.dice, now(), self.topology.operator
         lasting = itertools.cycle(dice.sample(ProtectedFaults.LASTING_KINDS, len(ProtectedFaults.LASTING_KINDS)))
         while now() < began + seconds:
-            self.play_round(dice.choices(ProtectedFaults.KINDS, k=dice.randint(1, 3)) if self.rounds % 3
-                            else [next(lasting)])
-        print(f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts, "
-              f"{len(self.failovers)} failovers, {len(self.world.ledger.commits())} commits, {len(self.windows)} loss "
-              f"windows, {sum(operator.counts.values())} commands ({operator.summary()})")
+            self.play_round(
+                dice.choices(ProtectedFaults.KINDS, k=dice.randint(1, 3)) if self.rounds % 3 else [next(lasting)]
+            )
+        print(
+            f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts, "
+            f"{len(self.failovers)} failovers, {len(self.world.ledger.commits())} commits, {len(self.windows)} loss "
+            f"windows, {sum(operator.counts.values())} commands ({operator.summary()})"
+        )
 
 
 def play(world, tables, seconds):
@@ -646,14 +724,18 @@ def test_random_faults(world, tables):
 def test_porcupine_rejects_a_read_of_a_replaced_value(world):
     def history(read):
         steps = [(True, 1), (True, 2), (False, read)]
-        return [{"Writes": writes, "Value": value, "Began": 2 * n, "Ended": 2 * n + 1} for n, (writes, value) in enumerate(steps)]
+        return [
+            {"Writes": writes, "Value": value, "Began": 2 * n, "Ended": 2 * n + 1}
+            for n, (writes, value) in enumerate(steps)
+        ]
 
     assert [judge(world, history(read)) for read in (2, 1)] == ["Ok", "Illegal"]
 
 
 @pytest.mark.timeout(MINUTES * 60 + 900)
-@pytest.mark.parametrize("account", [pytest.param(False, id="plain"),
-                                     pytest.param(True, id="account", marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    "account", [pytest.param(False, id="plain"), pytest.param(True, id="account", marks=pytest.mark.soak)]
+)
 @flavours(full=BOTH)
 def test_random_faults_in_protected_mode(world, account):
     """With a failover account, the leader also checks and repairs the replicas."""

@@ -1,4 +1,5 @@
 """A real application's schema needs no changes for managed mode."""
+
 import gzip
 
 import pytest
@@ -26,8 +27,17 @@ def test_zabbix_survives_a_switchover_and_a_failover(world):
     source = topology.source
     source.sql("CREATE DATABASE zabbix CHARACTER SET utf8mb4 COLLATE utf8mb4_bin")
     for name in ("schema", "images", "data"):
-        world.run(source.bin / "mysql", "--no-defaults", "-uroot", "-S", source.socket, "--default-character-set=utf8mb4",
-                  "zabbix", input=gzip.decompress((files / f"{name}.sql.gz").read_bytes()).decode(), timeout=600)
+        world.run(
+            source.bin / "mysql",
+            "--no-defaults",
+            "-uroot",
+            "-S",
+            source.socket,
+            "--default-character-set=utf8mb4",
+            "zabbix",
+            input=gzip.decompress((files / f"{name}.sql.gz").read_bytes()).decode(),
+            timeout=600,
+        )
     source.sql(ADDITIONS)
     for replica in (topology.heir, topology.third):
         replica.catch_up(source, 600)

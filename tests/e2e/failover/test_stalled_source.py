@@ -1,4 +1,5 @@
 """A source that answers but cannot commit is replaced, unless it is only busy."""
+
 import collections
 import contextlib
 import os
@@ -8,8 +9,21 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, PASSWORD, Power, SickDisk, SqlError, Topology, Volumes, flavours, holds_for,
-                     now, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    Power,
+    SickDisk,
+    SqlError,
+    Topology,
+    Volumes,
+    flavours,
+    holds_for,
+    now,
+    wait_until,
+)
 from harness.bench import Sysbench, room_for_load
 from harness.ledger import OK
 from harness.probe import kinds, wait_proofs
@@ -29,8 +43,9 @@ def managed(topology, stall=8):
 @contextlib.contextmanager
 def backup_lock(source):
     with source.connect(timeout=600) as session:
-        session.sql("BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT" if source.is_mariadb
-                    else "FLUSH TABLES WITH READ LOCK")
+        session.sql(
+            "BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT" if source.is_mariadb else "FLUSH TABLES WITH READ LOCK"
+        )
         yield
 
 
@@ -177,6 +192,7 @@ def test_an_unacknowledged_probe_is_rewound(world):
 
 class StatusWitness:
     """Compares what status says about writes with what the clients of the ledger have seen."""
+
     WITHIN = 12  # the promised ten seconds, and two for the test itself
 
     def __init__(self, topology):
@@ -196,9 +212,14 @@ class StatusWitness:
 @pytest.mark.soak
 @pytest.mark.on_disk
 @pytest.mark.timeout(MINUTES * 60 + 1200)
-@pytest.mark.parametrize("flavour, more", [
-    pytest.param(MYSQL, [], id=MYSQL), pytest.param(MARIADB, [], id=MARIADB),
-    pytest.param(MARIADB, ["--thread-handling=pool-of-threads"], id=f"{MARIADB}-pool")])
+@pytest.mark.parametrize(
+    "flavour, more",
+    [
+        pytest.param(MYSQL, [], id=MYSQL),
+        pytest.param(MARIADB, [], id=MARIADB),
+        pytest.param(MARIADB, ["--thread-handling=pool-of-threads"], id=f"{MARIADB}-pool"),
+    ],
+)
 def test_overload_locks_and_huge_transactions_cause_no_failover(world, more):
     """The source's volume is throttled, and a neighbour saturates it."""
     network = world.network()
@@ -208,8 +229,10 @@ def test_overload_locks_and_huge_transactions_cause_no_failover(world, more):
     source, cluster = topology.source, topology.cluster
     topology.set("max_binlog_total_size=1G")
     sysbench = Sysbench(world, source)
-    source.sql("CREATE TABLE bench.big (id INT PRIMARY KEY, n INT, filler LONGBLOB);" + ";".join(
-        f"INSERT INTO bench.big VALUES ({n}, 0, REPEAT('x', 1 << 20))" for n in range(16)))
+    source.sql(
+        "CREATE TABLE bench.big (id INT PRIMARY KEY, n INT, filler LONGBLOB);"
+        + ";".join(f"INSERT INTO bench.big VALUES ({n}, 0, REPEAT('x', 1 << 20))" for n in range(16))
+    )
 
     source.volumes.throttle(megabytes=30)
     topology.load(source, clients=1, pause=0.1)

@@ -1,4 +1,5 @@
 """When gtid_strict_mode stops MariaDB's parallel appliers, later transactions may commit without the stopped one."""
+
 import pytest
 
 from harness import MARIADB, MARIADB_11, Unattended, flavours, wait_for, wait_until
@@ -6,12 +7,16 @@ from harness.topology import PARALLEL_APPLIERS
 
 
 def modes(topology):
-    return [int(server.value("SELECT @@gtid_strict_mode")) for server in (topology.source, topology.heir, topology.third)]
+    return [
+        int(server.value("SELECT @@gtid_strict_mode")) for server in (topology.source, topology.heir, topology.third)
+    ]
 
 
 def analyze_during_a_transaction(source, replica):
     """The ANALYZE takes the sequence number of a transaction that is being applied."""
-    source.sql("CREATE TABLE hf_load.other (id INT PRIMARY KEY); CREATE TABLE hf_load.t (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.t VALUES (1, 0)")
+    source.sql(
+        "CREATE TABLE hf_load.other (id INT PRIMARY KEY); CREATE TABLE hf_load.t (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.t VALUES (1, 0)"
+    )
     replica.catch_up(source)
     with replica.connect() as reader:
         reader.sql("BEGIN; SELECT * FROM hf_load.t LOCK IN SHARE MODE")

@@ -3,6 +3,7 @@
 A run without trouble finds the statements. Then each case repeats the procedure on the same servers, while clients
 write. Afterwards exactly one source takes writes, no commit is lost, and no person has helped.
 """
+
 import datetime
 import itertools
 import os
@@ -25,15 +26,19 @@ class Sweep:
 
     def __init__(self, topology):
         self.topology, self.world, self.cluster = topology, topology.world, topology.cluster
-        self.users = ("ops", *(s.own_user("failover") for s in topology.servers))  # a person's commands, and the leader's
+        self.users = (
+            "ops",
+            *(s.own_user("failover") for s in topology.servers),
+        )  # a person's commands, and the leader's
         self.command = None
 
     def before(self):
         """Brings about the state that the procedure starts from."""
 
     def start_command(self, *words):
-        self.command = self.world.start(*self.cluster.any().command(*self.topology.ops_words(*words)),
-                                        log="procedure.log")
+        self.command = self.world.start(
+            *self.cluster.any().command(*self.topology.ops_words(*words)), log="procedure.log"
+        )
 
     def has_ended(self):
         return not self.command.running
@@ -183,8 +188,18 @@ def test_trouble_at_each_statement(world, procedure, trouble):
 
 @pytest.mark.full
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("procedure, flavour", [(Protect, MARIADB), (Release, MYSQL), (Switch, MARIADB), (Switch, MYSQL),
-                                                (Promote, MARIADB), (Promote, MYSQL), (Rejoin, MARIADB)])
+@pytest.mark.parametrize(
+    "procedure, flavour",
+    [
+        (Protect, MARIADB),
+        (Release, MYSQL),
+        (Switch, MARIADB),
+        (Switch, MYSQL),
+        (Promote, MARIADB),
+        (Promote, MYSQL),
+        (Rejoin, MARIADB),
+    ],
+)
 def test_a_sample_of_the_sweep(world, procedure):
     """Each kind of trouble strikes once. The seed changes daily, so that the nightly runs cover all statements."""
     seed = int(os.environ.get("HOLDFAST_SEED", datetime.date.today().toordinal()))

@@ -1,8 +1,26 @@
 """holdfast switchover: the planned source change, its refusals, and switchovers that are interrupted."""
+
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, NEWEST, PASSWORD, Haproxy, SickDisk, Topology,
-                     check_times, flavours, holds_for, limit, now, rounds, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    NEWEST,
+    PASSWORD,
+    Haproxy,
+    SickDisk,
+    Topology,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    rounds,
+    wait_until,
+)
 
 
 def switch_under_load(world, count):
@@ -16,8 +34,9 @@ def switch_under_load(world, count):
         pauses.append(world.ledger.longest_pause(began))
         assert world.ledger.committed_at_once(began) == []
         topology.wait_announced()
-    assert [topology.cluster[2].get(f"/source/{server.address}").status
-            for server in (topology.source, topology.third)] == [200, 404]
+    assert [
+        topology.cluster[2].get(f"/source/{server.address}").status for server in (topology.source, topology.third)
+    ] == [200, 404]
     topology.check_all_equal()
     return pauses
 
@@ -73,8 +92,11 @@ def test_each_obstacle_refuses_a_switchover_and_changes_nothing(world):
     with heir.connect() as blocker:
         blocker.sql("LOCK TABLES hf_load.commits READ")
         world.background(source.sql, "DO SLEEP(60)")
-        wait_until(lambda: source.sql(
-            "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"))
+        wait_until(
+            lambda: source.sql(
+                "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%' AND TIME >= 3"
+            )
+        )
         topology.refused("long_statement", "switchover", heir)
         source.kill_sessions("INFO LIKE 'DO SLEEP%'")
         topology.refused("replica_lags", "switchover", heir, "--wait", "1", "--yes")
@@ -103,8 +125,10 @@ def test_a_lock_on_the_source_undoes_the_switchover_quickly(world, topology):
 @pytest.mark.parametrize("from_a_dump", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_scheduled_events_move_to_the_new_source(topology, from_a_dump):
     old, new = topology.source, topology.heir
-    old.sql("SET GLOBAL event_scheduler = ON; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1;"
-            "CREATE DEFINER = app EVENT hf_load.b ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
+    old.sql(
+        "SET GLOBAL event_scheduler = ON; CREATE EVENT hf_load.a ON SCHEDULE EVERY 1 DAY DO DO 1;"
+        "CREATE DEFINER = app EVENT hf_load.b ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1"
+    )
     if from_a_dump:
         new.catch_up(old)
         new.locally("ALTER EVENT hf_load.a ENABLE; ALTER DEFINER = app EVENT hf_load.b ENABLE")
@@ -178,8 +202,12 @@ def test_an_operator_can_accept_older_errant_transactions_such_as_the_load_of_a_
 def test_a_switchover_waits_for_a_target_that_is_connecting(world):
     topology = Topology(world, gates=True, cables=True).prepare()
     leader = topology.cluster.leader()
-    target, node = next((server, node) for server in (topology.heir, topology.third) for node in topology.cluster.followers()
-                        if int(server.replica_status()["Source_Port"]) == node.port)
+    target, node = next(
+        (server, node)
+        for server in (topology.heir, topology.third)
+        for node in topology.cluster.followers()
+        if int(server.replica_status()["Source_Port"]) == node.port
+    )
     target.sql("STOP REPLICA")
     node.pause()
     target.sql("START REPLICA")
@@ -213,8 +241,11 @@ def interrupt_switchover(world, topology, step, victim):
     cluster, old, new = topology.cluster, topology.source, topology.heir
     leader, began = cluster.leader(), now()
     topology.load()
-    command = world.start(*cluster.followers()[0].command(*topology.ops_words("switchover", new, "--wait", "30")),
-                          env={"HOLDFAST_PAUSE_AFTER": step}, log="switch.log")
+    command = world.start(
+        *cluster.followers()[0].command(*topology.ops_words("switchover", new, "--wait", "30")),
+        env={"HOLDFAST_PAUSE_AFTER": step},
+        log="switch.log",
+    )
     wait_until(lambda: command.paused, what=f"the switchover reaches the step {step}")
 
     dead = {"leader": leader, "both": leader, "old": old, "new": new}.get(victim)
@@ -259,10 +290,13 @@ def test_a_server_is_killed_after_each_step(world, topology, victim):
         interrupt_switchover(world, topology, step, victim)
 
 
-@pytest.mark.parametrize("fault, role, statement, outcome", [
-    pytest.param("fail", "source", "read_only", "undone", id="old-stays-writable"),
-    pytest.param("lose_answer", "heir", "read_only *= *(OFF|0)", "done", id="new-is-writable-unseen"),
-])
+@pytest.mark.parametrize(
+    "fault, role, statement, outcome",
+    [
+        pytest.param("fail", "source", "read_only", "undone", id="old-stays-writable"),
+        pytest.param("lose_answer", "heir", "read_only *= *(OFF|0)", "done", id="new-is-writable-unseen"),
+    ],
+)
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_switchover_whose_statement_fails_is_undone_or_finished(world, fault, role, statement, outcome):
     topology = Topology(world, gates=True, cables=True).prepare()
@@ -307,8 +341,9 @@ def test_a_target_whose_disk_hangs_leaves_the_source_writable(world, when):
         disk.hang()
     else:
         topology.cables[target].hold(matching="STOP ")
-    switch = world.background(topology.cluster.holdfast, *topology.ops_words("switchover", target, "--timeout", "3"),
-                              check=False)
+    switch = world.background(
+        topology.cluster.holdfast, *topology.ops_words("switchover", target, "--timeout", "3"), check=False
+    )
     if when == "during":
         wait_until(lambda: source.read_only)
         wait_until(lambda: not source.read_only, 15)

@@ -2,6 +2,7 @@
 
 A barrier ends such a server. These tests are about a source that has none.
 """
+
 import pytest
 
 from harness import MARIADB, MARIADB_11, Unattended, flavours, holds_for, limit, wait_for, wait_until
@@ -18,8 +19,11 @@ def break_binlog(server):
 
 
 def trusted_replicas(topology):
-    return [server for server in (topology.heir, topology.third)
-            if topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]["Data"] == "trusted"]
+    return [
+        server
+        for server in (topology.heir, topology.third)
+        if topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0]["Data"] == "trusted"
+    ]
 
 
 @flavours(default=MARIADB, soak=MARIADB_11)

@@ -1,4 +1,5 @@
 """The barrier in a real server: its proof, its guard, and the ways out. test_barrier_paths.py shows what it prevents."""
+
 import random
 import re
 import signal
@@ -6,8 +7,23 @@ import time
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, PASSWORD, SickDisk, Unattended, check_times,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    PASSWORD,
+    SickDisk,
+    Unattended,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.barrier import page_of
 from harness.ledger import OK
 from harness.probe import kinds, wait_barrier, wait_proofs
@@ -26,8 +42,12 @@ def proven(world, **options):
 
 
 def start_commit(world, server):
-    return world.background(server.sql, f"INSERT INTO hf_load.commits VALUES ({next(world.ledger.ids)}, 0, '')",
-                            user="app", password=PASSWORD)
+    return world.background(
+        server.sql,
+        f"INSERT INTO hf_load.commits VALUES ({next(world.ledger.ids)}, 0, '')",
+        user="app",
+        password=PASSWORD,
+    )
 
 
 def start_held_commit(world, server):
@@ -50,7 +70,9 @@ def problem(cluster, kind):
 @pytest.mark.quick
 @pytest.mark.parametrize("library", ["holdfast_barrier_mariadb.so", "holdfast_barrier_mysql.so"])
 def test_the_library_needs_only_libc_and_has_neither_threads_nor_sockets(world, library):
-    assert re.findall(r"NEEDED +(?!ld-linux)(\S+)", world.run("objdump", "-p", built(library), quiet=True).out) == ["libc.so.6"]
+    assert re.findall(r"NEEDED +(?!ld-linux)(\S+)", world.run("objdump", "-p", built(library), quiet=True).out) == [
+        "libc.so.6"
+    ]
     assert not re.search(r"socket|connect|pthread_create|alloc|fork", world.run("nm", "-Du", built(library)).out)
 
 
@@ -71,8 +93,10 @@ def test_all_kinds_of_commits_and_rotations_pass_even_without_semi_sync(world):
     write_workload(source)
     source.sql("SET GLOBAL max_binlog_size = 4096; USE hf_work; CREATE TABLE unsafe (id INT PRIMARY KEY) ENGINE=MyISAM")
     for n in range(2):
-        source.sql(f"USE hf_work; INSERT INTO unsafe VALUES ({n}); CREATE TABLE t{n} (id INT /* {'x' * 5000} */ PRIMARY KEY);"
-                   f"INSERT INTO big SELECT id + 100 * {n + 1}, b FROM big WHERE id < 100; FLUSH BINARY LOGS")
+        source.sql(
+            f"USE hf_work; INSERT INTO unsafe VALUES ({n}); CREATE TABLE t{n} (id INT /* {'x' * 5000} */ PRIMARY KEY);"
+            f"INSERT INTO big SELECT id + 100 * {n + 1}, b FROM big WHERE id < 100; FLUSH BINARY LOGS"
+        )
         world.ledger.wait_commits(200)
         disable_semi_sync(source)
     assert (source.database().pid, topology.cluster.variable("barrier")) == (pid, "proven")
@@ -320,9 +344,11 @@ def test_the_override_frees_commits_without_guard_and_nodes_and_blocks_the_failo
 def override_and_write_a_backlog(world, topology):
     source = topology.source
     world.run(*source.gate_command("override", *OVERRIDE))
-    source.sql("CREATE TABLE hf_load.backlog (id INT AUTO_INCREMENT PRIMARY KEY, filler LONGBLOB);" +
-               "INSERT INTO hf_load.backlog (filler) VALUES (REPEAT('x', 500000));" * 60 +
-               "CREATE TABLE hf_load.after_backlog (id INT PRIMARY KEY)")
+    source.sql(
+        "CREATE TABLE hf_load.backlog (id INT AUTO_INCREMENT PRIMARY KEY, filler LONGBLOB);"
+        + "INSERT INTO hf_load.backlog (filler) VALUES (REPEAT('x', 500000));" * 60
+        + "CREATE TABLE hf_load.after_backlog (id INT PRIMARY KEY)"
+    )
 
 
 def lose_the_nodes_behind_slow_lines(world):

@@ -6,14 +6,26 @@ Whatever the source has confirmed or shown afterwards has to be on the next sour
 One more path is not played: a server that has no memory for its list of waiting commits switches semi-sync off. That
 is the same state as after semi_sync_is_disabled, and the barrier allocates nothing.
 """
+
 import contextlib
 import signal
 import time
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MYSQL, MYSQL_9_7, PASSWORD, SqlError, Unattended, flavours, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MYSQL,
+    MYSQL_9_7,
+    PASSWORD,
+    SqlError,
+    Unattended,
+    flavours,
+    wait_for,
+    wait_until,
+)
 from harness.ledger import ids_on
 from harness.probe import act_as_semi_sync_replica, wait_barrier
 
@@ -57,8 +69,9 @@ class Scene:
         time.sleep(0.5)
         self.insert(self.rows[0], timeout=0.5)
         with contextlib.suppress(SqlError):
-            self.promised.update(row for (row,) in self.source.sql("SELECT id FROM hf_load.commits", timeout=1)
-                                 if row in self.rows)
+            self.promised.update(
+                row for (row,) in self.source.sql("SELECT id FROM hf_load.commits", timeout=1) if row in self.rows
+            )
 
     def missing_on(self, server):
         return self.promised - ids_on(server) - {name for (name,) in server.sql("SHOW TABLES FROM hf_load")}
@@ -81,8 +94,11 @@ def ddl_fills_the_file(scene):
     table = f"t{scene.rows[0]}"
     scene.source.sql("SET GLOBAL max_binlog_size = 4096")
     scene.cut()
-    scene.clients.append(scene.world.background(
-        scene.commit, f"CREATE TABLE hf_load.{table} (id INT /* {'x' * 5000} */ PRIMARY KEY)", table))
+    scene.clients.append(
+        scene.world.background(
+            scene.commit, f"CREATE TABLE hf_load.{table} (id INT /* {'x' * 5000} */ PRIMARY KEY)", table
+        )
+    )
 
 
 def operator_shuts_down(scene):
@@ -149,9 +165,20 @@ def later_position_is_acknowledged(scene):
     scene.start_clients()
 
 
-PATHS = [queries_time_out, next_file_cannot_be_created, ddl_fills_the_file, operator_shuts_down, server_gets_sigterm,
-         semi_sync_is_disabled, binlog_is_reset, timeout_expires, no_replica_is_awaited, wait_follows_the_commit,
-         another_replica_connects, later_position_is_acknowledged]
+PATHS = [
+    queries_time_out,
+    next_file_cannot_be_created,
+    ddl_fills_the_file,
+    operator_shuts_down,
+    server_gets_sigterm,
+    semi_sync_is_disabled,
+    binlog_is_reset,
+    timeout_expires,
+    no_replica_is_awaited,
+    wait_follows_the_commit,
+    another_replica_connects,
+    later_position_is_acknowledged,
+]
 ONLY_IN_MARIADB = [queries_time_out, next_file_cannot_be_created, ddl_fills_the_file]
 ONLY_IN_MYSQL = [operator_shuts_down, server_gets_sigterm]  # MariaDB closes the clients' connections first
 

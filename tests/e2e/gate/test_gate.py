@@ -1,4 +1,5 @@
 """The gate around a server's command: how the server starts, the guard, `gate leave` and `gate override`."""
+
 import json
 import os
 import re
@@ -7,8 +8,24 @@ from pathlib import Path
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, NEWEST, PASSWORD, SqlError, Topology, check_refusal,
-                     flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    Topology,
+    check_refusal,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.process import children_of
 from harness.programs import built
 from status.test_json import differences, promised
@@ -91,6 +108,7 @@ def keep_cluster_out(server):
 
 
 # ---- a replaced source
+
 
 @flavours(default=BOTH, soak=MARIADB_11)
 def test_a_crashed_source_is_replaced_and_comes_back_without_a_person(world):
@@ -180,8 +198,11 @@ def test_after_a_refused_rewind_the_server_starts_only_on_request(world):
     assert old.process.wait() == 1
     assert "holdfast gate override" in old.process.output and old.binlogs()[-1].read_bytes() == binlog
     assert "without transactions" in standing(topology.cluster, old)["Refusal"]
-    wait_until(lambda: any("without transactions" in problem["text"]
-                           for problem in topology.cluster.json("status")["problems"]))
+    wait_until(
+        lambda: any(
+            "without transactions" in problem["text"] for problem in topology.cluster.json("status")["problems"]
+        )
+    )
 
     assert not server_json(old, "override")["running"]
     old.start()
@@ -211,6 +232,7 @@ def test_a_source_that_was_opened_for_writes_is_never_rewound(world):
 
 
 # ---- the source comes back
+
 
 def crash_and_recover_slowly(topology):
     """The source's gate asks before a failover can begin. Then its process stops itself. A signal from the test could
@@ -279,8 +301,9 @@ def test_an_init_file_that_writes_does_not_keep_the_source_from_starting(world):
 
 @flavours(full=[MYSQL, MARIADB], soak=MANAGEABLE)
 def test_no_setting_of_the_user_opens_a_crashed_source(world):
-    own = world.file("own.sql", "SET GLOBAL max_connections = 77;\nSET GLOBAL read_only = OFF;\n"
-                                "SET GLOBAL event_scheduler = ON")
+    own = world.file(
+        "own.sql", "SET GLOBAL max_connections = 77;\nSET GLOBAL read_only = OFF;\nSET GLOBAL event_scheduler = ON"
+    )
     cluster, source = lone_source(world, config=f"init_file = {own}\nread_only = OFF\nevent_scheduler = ON")
     if not source.has_old_words:
         source.sql("SET PERSIST offline_mode = OFF, super_read_only = OFF, read_only = OFF, event_scheduler = ON")
@@ -305,8 +328,9 @@ def test_no_setting_of_the_user_opens_a_crashed_source(world):
 @flavours(full=[MARIADB, MARIADB_11])
 def test_mariadb_starts_after_a_crash_in_ddl_although_its_file_switches_semi_sync_on(world):
     cluster, source = lone_source(world, config="rpl_semi_sync_master_wait_point = AFTER_SYNC")
-    source.config.write_text(source.config.read_text() +
-                             "rpl_semi_sync_master_enabled = ON\nrpl_semi_sync_master_timeout = 3600000\n")
+    source.config.write_text(
+        source.config.read_text() + "rpl_semi_sync_master_enabled = ON\nrpl_semi_sync_master_timeout = 3600000\n"
+    )
     source.sql("CREATE DATABASE doomed;" + "".join(f"CREATE TABLE doomed.t{n} (id INT);" for n in range(150)))
     world.background(source.sql, "DROP DATABASE doomed")
     wait_until(lambda: len(list(source.dir.glob("data/doomed/*.frm"))) < 150)
@@ -345,6 +369,7 @@ def test_a_released_source_starts_as_its_configuration_says(world):
 
 
 # ---- leave
+
 
 @flavours(default=MYSQL, soak=NEWEST)
 def test_an_orderly_stop_of_the_source_is_a_switchover(world):
@@ -424,6 +449,7 @@ def test_the_leader_warns_if_a_source_with_myisam_tables_has_crashed(world):
 
 # ---- no majority
 
+
 @flavours(full=MARIADB)
 @pytest.mark.parametrize("starts", [1, 2])
 def test_the_cluster_hears_of_a_crash_that_it_has_missed(world, starts):
@@ -472,8 +498,10 @@ def test_without_nodes_only_a_crashed_source_waits_and_one_command_opens_it(worl
     topology = gated(world)
     source, replica = topology.source, topology.heir
     replica.catch_up(source)
-    check_refusal(server_command(replica, "override", "--writable", "--accept-data-loss=test", "--format", "json",
-                                 check=False), "not_source")
+    check_refusal(
+        server_command(replica, "override", "--writable", "--accept-data-loss=test", "--format", "json", check=False),
+        "not_source",
+    )
     kill_nodes(topology.cluster)
 
     replica.kill()
@@ -535,6 +563,7 @@ def test_the_gate_passes_over_a_node_that_hangs(world):
 
 # ---- the accounts, and the wrapper
 
+
 @flavours(default=MARIADB, soak=BOTH)
 def test_the_gates_accounts_can_do_nothing_else(world):
     cluster, source = lone_source(world)
@@ -544,9 +573,18 @@ def test_the_gates_accounts_can_do_nothing_else(world):
         return world.run(cluster[1].command()[0], *account, "sql", statement, check=False).status == 0
 
     assert allowed(f"SHOW SERVERS {source.port}")
-    for statement in ("SHOW SERVERS", "SHOW SERVERS 1", "ALTER SERVER 1 STARTS", "ALTER SERVER 1 LEAVES",
-                      f"ALTER SERVER {source.port} REJOINED", "STOP REPLICA", "SHOW USERS", "SHOW BINLOG EVENTS",
-                      "SET GLOBAL holdfast_failover = 'off'", "CREATE USER x IDENTIFIED BY 'y'"):
+    for statement in (
+        "SHOW SERVERS",
+        "SHOW SERVERS 1",
+        "ALTER SERVER 1 STARTS",
+        "ALTER SERVER 1 LEAVES",
+        f"ALTER SERVER {source.port} REJOINED",
+        "STOP REPLICA",
+        "SHOW USERS",
+        "SHOW BINLOG EVENTS",
+        "SET GLOBAL holdfast_failover = 'off'",
+        "CREATE USER x IDENTIFIED BY 'y'",
+    ):
         assert not allowed(statement), statement
 
     last = source.dir / "data/holdfast-gate.last"
@@ -583,8 +621,12 @@ def test_the_wrapper_is_transparent(world):
 def test_a_guard_that_cannot_be_started_is_tried_again(world):
     _, source = lone_source(world)
     no_processes = world.dir / "no-processes"
-    source.gate_wrapper = ["env", f"LD_PRELOAD={built('tests/e2e/failing_fork.so')}", f"FAILING_FORK={no_processes}",
-                           f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+    source.gate_wrapper = [
+        "env",
+        f"LD_PRELOAD={built('tests/e2e/failing_fork.so')}",
+        f"FAILING_FORK={no_processes}",
+        f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0",
+    ]
     source.restart()
     for role, name in (("supervisor", "the guard"), ("feeder", "the guard's feeder")):
         process = getattr(source.guard(), role)

@@ -2,6 +2,7 @@
 
 The three nodes run on the same machine as the server.
 """
+
 import json
 import shutil
 
@@ -16,9 +17,14 @@ from status.test_json import differences, promised
 NODES = [f"127.0.0.1:330{n}" for n in (7, 8, 9)]
 NODE_UNITS = ["holdfast@1", "holdfast@2", "holdfast@3"]
 DB1 = "127.0.0.1:3306"
-GATE_FILES = ["/etc/systemd/system/mariadb.service.d", "/etc/systemd/system/holdfast-guard-mariadb.service",
-              "/etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf", "/etc/holdfast/gate-mariadb.cnf",
-              "/var/lib/holdfast_gate-mariadb", "/var/lib/mysql/holdfast-gate.sql"]
+GATE_FILES = [
+    "/etc/systemd/system/mariadb.service.d",
+    "/etc/systemd/system/holdfast-guard-mariadb.service",
+    "/etc/mysql/mariadb.conf.d/zz-holdfast-gate.cnf",
+    "/etc/holdfast/gate-mariadb.cnf",
+    "/var/lib/holdfast_gate-mariadb",
+    "/var/lib/mysql/holdfast-gate.sql",
+]
 
 
 MYSQL_UNIT = """[Service]
@@ -35,15 +41,28 @@ WantedBy=multi-user.target
 def install_mysql(machine, server_id):
     """Debian has no MySQL, so a server of the harness moves in. Its file has no !includedir, as in the RPM."""
     server = Server(machine.world, f"mysql{server_id}", machine.world.flavour)
-    options = [word[2:].replace(str(server.dir), "/var/lib/db") for word in server.command[2:]
-               if not word.startswith(("--user", "--log-error", "--bind-address", "--relay-log-recovery"))]
-    machine.write("/etc/my.cnf", "\n".join(
-        ["[mysqld]", *options, "port=3306", f"server-id={server_id}", "socket=/run/mysqld/mysqld.sock"]))
+    options = [
+        word[2:].replace(str(server.dir), "/var/lib/db")
+        for word in server.command[2:]
+        if not word.startswith(("--user", "--log-error", "--bind-address", "--relay-log-recovery"))
+    ]
+    machine.write(
+        "/etc/my.cnf",
+        "\n".join(["[mysqld]", *options, "port=3306", f"server-id={server_id}", "socket=/run/mysqld/mysqld.sock"]),
+    )
     machine.write("/lib/systemd/system/mysqld.service", MYSQL_UNIT.format(program=server.command[0]))
     shutil.copytree(server.dir, machine.root / "var/lib/db")
-    machine.world.run(*machine.in_new_namespaces("sh", "-ec", (
-        "rm -rf /etc/mysql; id mysql || useradd --system mysql; chown -R mysql: /var/lib/db; "
-        f"chmod o+x {' '.join(map(str, server.bin.parents))}")), quiet=True)
+    machine.world.run(
+        *machine.in_new_namespaces(
+            "sh",
+            "-ec",
+            (
+                "rm -rf /etc/mysql; id mysql || useradd --system mysql; chown -R mysql: /var/lib/db; "
+                f"chmod o+x {' '.join(map(str, server.bin.parents))}"
+            ),
+        ),
+        quiet=True,
+    )
     return "mysqld"
 
 
@@ -67,20 +86,30 @@ class Site(SqlEndpoint):
 
     def install_mariadb(self):
         self.machine.install("mariadb-server")
-        self.machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
-            "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
-            "innodb-buffer-pool-size = 32M\n"))
-        self.machine.write("/lib/systemd/system/mariadb.service.d/preload.conf", "[Service]\nEnvironment=LD_PRELOAD=libm.so.6\n")
+        self.machine.write(
+            "/etc/mysql/mariadb.conf.d/60-binlog.cnf",
+            (
+                "[mysqld]\nserver-id = 1\nlog-bin\nlog-slave-updates\nbinlog-format = ROW\nsync-binlog = 1\n"
+                "innodb-buffer-pool-size = 32M\n"
+            ),
+        )
+        self.machine.write(
+            "/lib/systemd/system/mariadb.service.d/preload.conf", "[Service]\nEnvironment=LD_PRELOAD=libm.so.6\n"
+        )
         return "mariadb"
 
     def configure_nodes(self):
         self.machine.write("/etc/holdfast/secret", "s" * 40, 0o600)
         for n, address in enumerate(NODES, 1):
-            self.machine.write(f"/etc/holdfast/{n}.conf", (
-                f"[node]\nid = {n}\ndata_dir = /var/lib/holdfast-{n}/data\n"
-                f"[mysql]\nlisten = {address}\nsocket = /run/holdfast-{n}/holdfast.sock\n"
-                f"[raft]\nlisten = 127.0.0.1:430{n}\nsecret_file = /etc/holdfast/secret\n"
-                "initial_cluster = 1@127.0.0.1:4301, 2@127.0.0.1:4302, 3@127.0.0.1:4303\n"))
+            self.machine.write(
+                f"/etc/holdfast/{n}.conf",
+                (
+                    f"[node]\nid = {n}\ndata_dir = /var/lib/holdfast-{n}/data\n"
+                    f"[mysql]\nlisten = {address}\nsocket = /run/holdfast-{n}/holdfast.sock\n"
+                    f"[raft]\nlisten = 127.0.0.1:430{n}\nsecret_file = /etc/holdfast/secret\n"
+                    "initial_cluster = 1@127.0.0.1:4301, 2@127.0.0.1:4302, 3@127.0.0.1:4303\n"
+                ),
+            )
         self.world.run(*self.machine.in_new_namespaces("chown", "holdfast", "/etc/holdfast/secret"), quiet=True)
 
     def holdfast(self, *words, **options):
@@ -95,10 +124,14 @@ class Site(SqlEndpoint):
         self.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT {grants} TO {name} WITH GRANT OPTION")
 
     def add_replica(self, name):
-        replica = self.world.server(name, self.world.flavour or MARIADB, place=self.machine.place, config="read_only = ON")
+        replica = self.world.server(
+            name, self.world.flavour or MARIADB, place=self.machine.place, config="read_only = ON"
+        )
         self.holdfast("user", "add", f"gate_{replica.port}", "--role", "gate", input=PASSWORD)
-        replica.gate_file = self.world.file(f"{name}-gate.cnf", (
-            f"[client]\nhost = {','.join(NODES)}\nuser = gate_{replica.port}\npassword = {PASSWORD}\n"))
+        replica.gate_file = self.world.file(
+            f"{name}-gate.cnf",
+            (f"[client]\nhost = {','.join(NODES)}\nuser = gate_{replica.port}\npassword = {PASSWORD}\n"),
+        )
         replica.replicate_from(self, user="ops", tls=False)
         replica.catch_up(self)
         self.holdfast("replica", "rejoin", replica.address, "--db-user", "ops")
@@ -132,8 +165,15 @@ class Site(SqlEndpoint):
         wait_for(lambda: self.variable("source_rewindable"), "yes")
 
     def write(self):
-        return self.sql(f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, '')",
-                        user="app", password=PASSWORD, timeout=5) == []
+        return (
+            self.sql(
+                f"INSERT INTO hf_load.commits VALUES ({next(self.world.ledger.ids)}, 0, '')",
+                user="app",
+                password=PASSWORD,
+                timeout=5,
+            )
+            == []
+        )
 
 
 @pytest.fixture
@@ -206,8 +246,11 @@ def disturb_the_guard(site):
     wait_for(lambda: site.variable("barrier"), "proven")
     pid = machine.property("mariadb", "MainPID")
     assert "libm.so.6" in machine.run("grep", "-z", "^LD_PRELOAD=/usr/lib/holdfast/", f"/proc/{pid}/environ").out
-    for seconds, *command in [(1, "systemctl", "kill", "--signal=KILL", guard), (1, "dpkg", "-i", "/root/holdfast_0_all.deb"),
-                              (8, "systemctl", "kill", "--signal=STOP", guard)]:
+    for seconds, *command in [
+        (1, "systemctl", "kill", "--signal=KILL", guard),
+        (1, "dpkg", "-i", "/root/holdfast_0_all.deb"),
+        (8, "systemctl", "kill", "--signal=STOP", guard),
+    ]:
         before = machine.property(guard, "MainPID")
         with site.world.load(site):
             began = now()

@@ -1,4 +1,5 @@
 """`holdfast gate install TOKEN`, without systemd. test_gate_systemd.py has the same with it."""
+
 import json
 import os
 import re
@@ -41,10 +42,21 @@ class Site:
     def install(self, *words, server=None, server_id=None, directory=None, **options):
         """On the machine of `server`, by default the source's. With `server_id`, it claims to have that one."""
         server = server or self.source
-        config = self.world.file("claimed.cnf", server.config.read_text()
-                                 + f"socket = {server.socket}\nserver-id = {server_id or server.port}\n")
-        return self.world.run(built("holdfast"), "gate", "install", *words, "--server-config", config,
-                              "--dir", directory or self.dir, **options)
+        config = self.world.file(
+            "claimed.cnf",
+            server.config.read_text() + f"socket = {server.socket}\nserver-id = {server_id or server.port}\n",
+        )
+        return self.world.run(
+            built("holdfast"),
+            "gate",
+            "install",
+            *words,
+            "--server-config",
+            config,
+            "--dir",
+            directory or self.dir,
+            **options,
+        )
 
     def refused(self, reason, *words, **options):
         check_refusal(self.install("--format", "json", *words, check=False, **options), reason)
@@ -68,8 +80,14 @@ def test_status_works_on_a_database_host(world):
     site.install(site.token())
 
     def status(*words, user=None):
-        return world.run(*["setpriv", f"--reuid={user}"] * bool(user), built("holdfast"), "status", *words, check=False,
-                         env={"HOLDFAST_DIR": str(site.dir), "HOME": "/nonexistent"})
+        return world.run(
+            *["setpriv", f"--reuid={user}"] * bool(user),
+            built("holdfast"),
+            "status",
+            *words,
+            check=False,
+            env={"HOLDFAST_DIR": str(site.dir), "HOME": "/nonexistent"},
+        )
 
     site.cluster.wait_protected()
     text = status().out
@@ -104,7 +122,12 @@ def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     assert not list(differences(document, list(promised("gate install"))))
     before = site.credentials().read_text()
     site.install(token)  # although it is used up
-    door = world, token.split("@")[1], f"guest-{site.cluster.any().rows('SHOW TOKENS')[0]['Id']}", key_of({"token": token})
+    door = (
+        world,
+        token.split("@")[1],
+        f"guest-{site.cluster.any().rows('SHOW TOKENS')[0]['Id']}",
+        key_of({"token": token}),
+    )
     assert b"used up" in speak_tls(*door, request(kind=1, server_id=site.source.port, lock=b"abcd"))
     assert (site.uses_left(), site.credentials().read_text()) == (0, before)
     assert site.credentials().stat().st_mode & 0o777 == 0o400
@@ -123,8 +146,12 @@ def test_the_line_that_manage_prints_is_all_that_a_gate_needs(world):
     world.ledger.check(site.source)
 
     hidden = [token.split("@")[0], re.search("password = (.*)", before)[1]]
-    assert [path for node in site.cluster for path in node.dir.rglob("*")
-            if path.is_file() and any(text.encode() in path.read_bytes() for text in hidden)] == []
+    assert [
+        path
+        for node in site.cluster
+        for path in node.dir.rglob("*")
+        if path.is_file() and any(text.encode() in path.read_bytes() for text in hidden)
+    ] == []
 
 
 @flavours(full=MARIADB)
@@ -162,8 +189,9 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site.refused("token_refused", f"{'0' * 32}@{member}", server_id=8)
     short_lived = site.token("--expires", "1s")
     wait_until(lambda: site.refused("token_refused", short_lived, "--dry-run", server_id=8) or True)
-    joined = world.run(built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", "--format", "json",
-                       check=False)
+    joined = world.run(
+        built("holdfast"), "join", member, digits, "--dir", world.dir / "joins", "--format", "json", check=False
+    )
     check_refusal(joined, "token_refused")
 
     # Another machine claims the source's server_id. With a file that looks like an interrupted install, its
@@ -176,9 +204,16 @@ def test_a_token_gives_nothing_but_the_account_of_a_new_gate(world):
     site.refused("account_exists|token_refused: gate_", token, directory=thief)
     assert site.uses_left() == left and site.as_gate("sql", f"SHOW SERVERS {source.port}").status == 0
 
-    for statement in (f"ALTER SERVER {source.port} LEAVES", f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",
-                      "ALTER SERVER 7 SET address = 'thief:3306', candidate = 1", "SHOW BINLOG EVENTS", "SHOW USERS",
-                      "SHOW TOKENS", "CHECK FAILOVER ACCOUNT", f"CHECK SERVER {source.port} HAS LOCK 'a'"):
+    for statement in (
+        f"ALTER SERVER {source.port} LEAVES",
+        f"ALTER USER gate_{source.port} IDENTIFIED BY 'x'",
+        "ALTER SERVER 7 SET address = 'thief:3306', candidate = 1",
+        "SHOW BINLOG EVENTS",
+        "SHOW USERS",
+        "SHOW TOKENS",
+        "CHECK FAILOVER ACCOUNT",
+        f"CHECK SERVER {source.port} HAS LOCK 'a'",
+    ):
         assert "Access denied" in site.as_gate("sql", statement, server_id=7).err, statement
     assert "denied" in site.as_gate("log", "show", "--since", "1h", server_id=7).err
 
@@ -205,11 +240,34 @@ def test_a_gate_follows_the_cluster_when_all_its_members_are_replaced(world):
 
     ca, ca_key = world.certificate("ca")  # the gate does not know it
     certificate, key = world.dir / "node2.pem", world.dir / "node2.key"
-    world.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-              "/CN=node2", "-CA", ca, "-CAkey", ca_key, "-keyout", key, "-out", certificate, quiet=True)
+    world.run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-subj",
+        "/CN=node2",
+        "-CA",
+        ca,
+        "-CAkey",
+        ca_key,
+        "-keyout",
+        key,
+        "-out",
+        certificate,
+        quiet=True,
+    )
     new = Node(world, 2)
-    new.configure({"raft": {"join": old.raft_address, "secret_file": old.config["raft"]["secret_file"]},
-                   "mysql": {"ssl_cert": certificate, "ssl_key": key}})
+    new.configure(
+        {
+            "raft": {"join": old.raft_address, "secret_file": old.config["raft"]["secret_file"]},
+            "mysql": {"ssl_cert": certificate, "ssl_key": key},
+        }
+    )
     world.nodes.append(new)
     new.start(wait=False)
     cluster.holdfast("member", "add", "2", new.raft_address)
@@ -236,16 +294,22 @@ def test_a_gate_is_installed_only_on_a_server_that_the_cluster_knows_and_could_o
     replica = site.add_replica(7)
     token = site.token("--uses", "1")
     stranger = world.server("stranger")
-    for server_id, reason in ((source.port, f"token_refused: {source.address}"),
-                              (7, f"token_refused: {replica.address}"), (8, "token_refused: server_id 8")):
+    for server_id, reason in (
+        (source.port, f"token_refused: {source.address}"),
+        (7, f"token_refused: {replica.address}"),
+        (8, "token_refused: server_id 8"),
+    ):
         stranger.sql(f"SET GLOBAL server_id = {server_id}")
         site.refused(reason, token, server=stranger, server_id=server_id)
     stranger.stop()
     site.refused("server_not_running", token, server=stranger, server_id=source.port)
     site.cluster.refused("invalid_argument", "sql", "CHECK SERVER 7 HAS LOCK 'a'')'")
 
-    source.locally(f"ALTER USER {source.own_account()} WITH MAX_USER_CONNECTIONS 0" if source.is_mariadb else
-                   f"REVOKE CONNECTION_ADMIN ON *.* FROM {source.own_account()}")
+    source.locally(
+        f"ALTER USER {source.own_account()} WITH MAX_USER_CONNECTIONS 0"
+        if source.is_mariadb
+        else f"REVOKE CONNECTION_ADMIN ON *.* FROM {source.own_account()}"
+    )
     site.refused("missing_privilege", token)
     assert (site.uses_left(), list(site.dir.iterdir())) == (1, [])
 

@@ -1,4 +1,5 @@
 """MySQL does not roll back the directory of a CREATE or DROP DATABASE that a crash has interrupted."""
+
 from pathlib import Path
 
 import pytest
@@ -27,8 +28,16 @@ def test_a_leftover_directory_does_not_stop_replication(world, role):
 @flavours(full=MYSQL)
 def test_thousands_of_schemas_in_any_alphabet_keep_their_directories_and_hardly_delay_the_guard(world):
     topology = Unattended(world)
-    server, letters = topology.third, [*range(0xa1, 0x600), *range(0x1e00, 0x2000), *range(0x2160, 0x2180),
-                                       *range(0x24b0, 0x24f0), *range(0xff20, 0xff60)]
+    server, letters = (
+        topology.third,
+        [
+            *range(0xA1, 0x600),
+            *range(0x1E00, 0x2000),
+            *range(0x2160, 0x2180),
+            *range(0x24B0, 0x24F0),
+            *range(0xFF20, 0xFF60),
+        ],
+    )
     names = ["con", "a-b", "日本", *(f"tenant_{code}{chr(code)}00" for code in letters)]
     server.locally("".join(f"CREATE DATABASE `{name}`;" for name in names))
     topology.switch_off(server)
@@ -38,6 +47,10 @@ def test_thousands_of_schemas_in_any_alphabet_keep_their_directories_and_hardly_
     server.start()
     wait_until(lambda: not (data / "leftover").exists())
     topology.wait_whole()
-    gate = [pid for pid in footprint.family(server.process.pid) if Path(f"/proc/{pid}/comm").read_text().startswith("holdfast")]
+    gate = [
+        pid
+        for pid in footprint.family(server.process.pid)
+        if Path(f"/proc/{pid}/comm").read_text().startswith("holdfast")
+    ]
     holds_for(lambda: sum(map(footprint.processor_seconds, gate)) < 1, 5)
     assert directories <= set(data.iterdir())

@@ -1,10 +1,22 @@
 """Only the source takes writes: the gate closes a replica that logs a change, and an old source stays offline."""
+
 import signal
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, PASSWORD, SqlError, Topology, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    PASSWORD,
+    SqlError,
+    Topology,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.pages import Reader, printed
 from harness.programs import need
 from harness.timing import check_times, now
@@ -45,7 +57,7 @@ def check_write_closes(topology, server, text, shown, seconds=20):
         check_times("sessions end after a local write", [now() - began], seconds)
     with pytest.raises(SqlError):
         server.connect("app", password=PASSWORD)
-    alarm, = (p for p in alarms(topology) if p["subject"] == server.address)
+    (alarm,) = (p for p in alarms(topology) if p["subject"] == server.address)
     assert alarm["severity"] == "critical" and shown in alarm["text"] and "confidential" not in alarm["text"]
     assert (f"0-{server.port}-" if server.is_mariadb else server.value("SELECT @@server_uuid")) in alarm["text"]
     assert topology.state(server) == "refused"
@@ -86,7 +98,9 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
     wait_writes_forbidden(replica)
     replica.sql("FLUSH PRIVILEGES; " * 50)  # its sequence numbers are now far ahead of the source's
     alarm = check_write_closes(topology, replica, "INSERT INTO hf_load.notes VALUES (1)", "rows of hf_load.notes")
-    assert f"0-{replica.port}-1 to" not in topology.refused("errant_transactions: --allow-errant", "rejoin", replica).err
+    assert (
+        f"0-{replica.port}-1 to" not in topology.refused("errant_transactions: --allow-errant", "rejoin", replica).err
+    )
     topology.refused("needs_comparison", "rejoin", replica, "--allow-errant", "--no-checksum")
     topology.refused("data_differs: notes", "rejoin", replica, "--allow-errant")
     topology.refused("errant_transactions", "rejoin", replica)
@@ -94,7 +108,9 @@ def test_a_repaired_replica_rejoins_and_its_writes_reach_no_other_server(topolog
     assert replica.is_mariadb or replica.value("SELECT @@server_uuid") not in str(source.gtids())
 
     replica.locally("DELETE FROM hf_load.notes")
-    Reader(topology.cluster.leader(), {"db3": replica}).follow(printed("managed-mode.md", "### Recover from a write on a replica"))
+    Reader(topology.cluster.leader(), {"db3": replica}).follow(
+        printed("managed-mode.md", "### Recover from a write on a replica")
+    )
     assert not replica.closed and topology.state(replica) == "replica"
     topology.cluster.holdfast("alarm", "ack", alarm["alarm"])
     topology.switch(replica)
@@ -124,8 +140,17 @@ def test_the_replica_stays_offline_until_it_is_rebuilt(world):
     assert replica.closed
 
     replica.use_dump_programs()
-    rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", replica.address, "--replace",
-                                        "--db-user", "builder", "--yes", "--accept-data-loss=test")
+    rebuild = topology.world.background(
+        topology.cluster.holdfast,
+        "replica",
+        "add",
+        replica.address,
+        "--replace",
+        "--db-user",
+        "builder",
+        "--yes",
+        "--accept-data-loss=test",
+    )
     if not replica.is_mariadb:  # CLONE shuts it down
         wait_until(lambda: not replica.process.running, 100)
         replica.start()
@@ -142,8 +167,9 @@ def test_a_dump_keeps_the_account_of_the_gate(topology):
     topology.source.add_admin("builder")
     topology.source.sql("CREATE TABLE hf_load.not_cloned (a INT PRIMARY KEY) ENGINE=MyISAM")
     topology.check_all_equal()
-    topology.cluster.holdfast("replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes",
-                              "--accept-data-loss=test")
+    topology.cluster.holdfast(
+        "replica", "add", replica.address, "--replace", "--db-user", "builder", "--yes", "--accept-data-loss=test"
+    )
     wait_writes_forbidden(replica)
     check_write_closes(topology, replica, INSERT, "rows of hf_load.commits")
 
@@ -173,16 +199,21 @@ def test_check_shows_a_guard_that_cannot_log_in(topology):
 @flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_harmless_and_generated_statements_do_not_count(topology):
     replica = topology.third
-    topology.source.sql("CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "
-                        "CREATE TABLE hf_load.parts (a INT PRIMARY KEY) PARTITION BY HASH (a) PARTITIONS 2")
+    topology.source.sql(
+        "CREATE TABLE hf_load.cache (a INT) ENGINE=MEMORY; "
+        "CREATE TABLE hf_load.parts (a INT PRIMARY KEY) PARTITION BY HASH (a) PARTITIONS 2"
+    )
     replica.catch_up(topology.source)
     replica.restart()
     wait_writes_forbidden(replica)
     before = replica.gtids()
-    as_root(replica, "SET GLOBAL read_only = OFF; SELECT * FROM hf_load.cache; FLUSH TABLES; FLUSH PRIVILEGES; "
-                     "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
-                     "REPAIR TABLE hf_load.commits; ALTER TABLE hf_load.parts ANALYZE PARTITION p0; "
-                     "CREATE TEMPORARY TABLE hf_load.t (a INT); INSERT INTO hf_load.t VALUES (1); DROP TABLE hf_load.t")
+    as_root(
+        replica,
+        "SET GLOBAL read_only = OFF; SELECT * FROM hf_load.cache; FLUSH TABLES; FLUSH PRIVILEGES; "
+        "ANALYZE TABLE hf_load.commits; OPTIMIZE TABLE hf_load.commits; "
+        "REPAIR TABLE hf_load.commits; ALTER TABLE hf_load.parts ANALYZE PARTITION p0; "
+        "CREATE TEMPORARY TABLE hf_load.t (a INT); INSERT INTO hf_load.t VALUES (1); DROP TABLE hf_load.t",
+    )
     if replica.is_mariadb:
         replica.sql("SET STATEMENT max_statement_time = 60 FOR ANALYZE TABLE hf_load.commits")
     assert replica.gtids() != before
@@ -192,10 +223,16 @@ def test_harmless_and_generated_statements_do_not_count(topology):
 
 @flavours(full=MARIADB)
 def test_a_write_is_found_in_an_encrypted_binlog(world):
-    topology = Topology(world, gates=True, options=[
-        f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin", "--encrypt-binlog=ON",
-        "--plugin-load-add=file_key_management",
-        f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}"]).prepare()
+    topology = Topology(
+        world,
+        gates=True,
+        options=[
+            f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin",
+            "--encrypt-binlog=ON",
+            "--plugin-load-add=file_key_management",
+            f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}",
+        ],
+    ).prepare()
     wait_writes_forbidden(topology.third)
     topology.third.sql("FLUSH TABLES")
     holds_for(lambda: not topology.third.closed, 2)
@@ -246,6 +283,7 @@ def test_a_promotion_ends_the_session_of_a_stalled_guard(topology):
 
 
 # ---- an old source
+
 
 @flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_an_old_source_stays_offline_until_the_hook_has_succeeded(topology):

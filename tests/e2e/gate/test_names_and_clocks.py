@@ -1,4 +1,5 @@
 """No failover needs a name server, or a correct clock on a database host."""
+
 import time
 
 import pytest
@@ -56,7 +57,9 @@ def test_a_crashed_source_is_replaced_and_rejoins_on_hosts_with_wrong_clocks(wor
 def test_a_failover_and_the_gate_work_without_name_servers(world):
     topology, names = with_names_only(world)
     cluster = topology.cluster
-    node = cluster.followers()[0]  # after its restart it knows no candidate's address, since only a leader logs in there
+    node = cluster.followers()[
+        0
+    ]  # after its restart it knows no candidate's address, since only a leader logs in there
     node.stop()
     node.start()
     topology.wait_whole()

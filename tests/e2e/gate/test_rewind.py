@@ -1,4 +1,5 @@
 """The source dies: holdfast failover, and the way back for the old source with rewind and rejoin."""
+
 import os
 import random
 import re
@@ -8,8 +9,22 @@ import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, NEWEST, check_times, check_refusal, flavours,
-                     need_program, now, rounds, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    NEWEST,
+    check_times,
+    check_refusal,
+    flavours,
+    need_program,
+    now,
+    rounds,
+    wait_for,
+    wait_until,
+)
 
 ROW = "INSERT INTO hf_load.commits VALUES (7, 0, 'never acknowledged')"
 
@@ -46,6 +61,7 @@ def changes(topology):
 
 # ---- losses under load
 
+
 def lose_sources_under_load(world, topology, count):
     """Returns the times from promote to the next commit, and those of rewind and rejoin together."""
     promotions, returns = [], []
@@ -60,8 +76,7 @@ def lose_sources_under_load(world, topology, count):
             began = now()
             topology.promote(*[topology.heir] if number % 2 else [])
             world.ledger.wait_commits()
-            promotions.append(next(c.ended for c in world.ledger.commits(began) if c.target is topology.source)
-                              - began)
+            promotions.append(next(c.ended for c in world.ledger.commits(began) if c.target is topology.source) - began)
 
         old = topology.third
         with topology.load():
@@ -97,6 +112,7 @@ def test_promote_rewind_and_rejoin_take_seconds(world, topology):
 
 # ---- refusals, and replicas that have read what is cut
 
+
 @flavours(full=BOTH, soak=NEWEST)
 def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     cluster, old = topology.cluster, topology.source
@@ -124,7 +140,7 @@ def test_a_refused_rewind_leaves_the_server_intact(world, topology):
     topology.rewind(old, "--dry-run")  # those sections are for other programs
     assert binlog.read_bytes() == events
 
-    binlog.write_bytes(events[:int(changes(topology)[0]["Position"]) - 1])
+    binlog.write_bytes(events[: int(changes(topology)[0]["Position"]) - 1])
     topology.rewind_refused("binlog_too_short", old)
     binlog.write_bytes(events[:60] + b"!" + events[61:])
     topology.rewind_refused("binlog_differs", old)
@@ -211,8 +227,9 @@ def test_a_server_that_would_skip_a_transaction_with_its_own_server_id_is_refuse
 
     topology.refused("would_skip_own", "rejoin", third)
     topology.refused("would_skip_own", "check", third)
-    topology.cluster.refused("would_skip_own", "compensate", third.address, "--db-user", "ops",
-                             "--via", topology.cluster[1].address)
+    topology.cluster.refused(
+        "would_skip_own", "compensate", third.address, "--db-user", "ops", "--via", topology.cluster[1].address
+    )
     topology.ops("check", source)
     topology.rebuild(third, topology.heir)
     topology.check_all_equal()
@@ -238,8 +255,9 @@ TAILS = [  # a statement, and the refusal of rewind for MySQL and for MariaDB; N
 @flavours(full=BOTH, soak=NEWEST)
 def test_each_kind_of_statement_is_rolled_back_or_refused(topology):
     mariadb = topology.source.is_mariadb
-    topology.source.sql("USE hf_load; CREATE TABLE t (i INT PRIMARY KEY); INSERT INTO t VALUES (1);"
-                        "CREATE TABLE m (i INT) ENGINE=MyISAM")
+    topology.source.sql(
+        "USE hf_load; CREATE TABLE t (i INT PRIMARY KEY); INSERT INTO t VALUES (1);CREATE TABLE m (i INT) ENGINE=MyISAM"
+    )
     compressed = [] if mariadb else [(f"SET binlog_transaction_compression = ON; {ROW}", None, None)]
     for statement, *refusals in TAILS + compressed:
         topology.world.note("the source dies during", statement)
@@ -254,6 +272,7 @@ def test_each_kind_of_statement_is_rolled_back_or_refused(topology):
 
 
 # ---- commits that return without an ACK before the rewind, which a barrier would have prevented
+
 
 def blind(topology):
     """While the nodes are stopped, they do not see what the source does."""
@@ -361,6 +380,7 @@ def test_leak_when_the_binlog_was_not_synced(topology):
 
 # ---- a rewind that is interrupted
 
+
 @pytest.mark.timeout(600)
 @flavours(full=MYSQL, soak=NEWEST)
 def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topology):
@@ -389,8 +409,9 @@ def test_rewind_is_killed_at_each_system_call_that_changes_something(world, topo
         if not old.is_mariadb:
             shutil.copy(image / "data/auto.cnf", old.dir / "data")
         command = topology.cluster[1].command(*topology.rewind_words(old))
-        status = world.run("strace", "-o", os.devnull, "-e", f"inject={call}:signal=KILL:when={n}", *command,
-                           check=False).status
+        status = world.run(
+            "strace", "-o", os.devnull, "-e", f"inject={call}:signal=KILL:when={n}", *command, check=False
+        ).status
         assert status in (0, -signal.SIGKILL)
         return status != 0
 

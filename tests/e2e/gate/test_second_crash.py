@@ -1,9 +1,9 @@
 """A source crashes again while it restarts, before the cluster has read its last transactions."""
+
 import shutil
 
 from harness import BOTH, MARIADB, MYSQL, MYSQL_8_4, NEWEST, Power, Topology, flavours, wait_for, wait_until
 from gate.test_rewind import ROW, hang, has_row
-
 
 
 def crash_at_the_end_of_the_recovery(source):
@@ -49,7 +49,7 @@ def check_is_blocked_until_rebuilt(topology, start):
     topology.wait_state(old, "blocked")
     assert old.process.wait() == 1 and not has_row(topology.source)
 
-    command, = [each["command"] for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
+    (command,) = [each["command"] for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
     topology.world.run(*old.gate_command("override"))
     old.start()
     assert old.closed and has_row(old)

@@ -1,4 +1,5 @@
 """A power cut has damaged the end of the source's binlog. The tests kill the server and edit the file."""
+
 import struct
 
 import pytest
@@ -68,6 +69,7 @@ def wait_fenced(cluster):
 
 def crash_with_waiting(cluster, source, *statements):
     """The source dies while these commits are in its binlog, and the cluster has none of them."""
+
     def logged():
         return sum(len(transactions(file.read_bytes())) for file in source.binlogs()[first:])
 
@@ -91,6 +93,7 @@ def saved_ends(source):
 
 
 # ---- with the gate
+
 
 @flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_the_gate_removes_a_torn_end_and_writes_resume(world):
@@ -166,6 +169,7 @@ def test_the_gate_never_cuts_commits_that_returned_without_an_ack(world, how):
 
 # ---- without the gate
 
+
 def plain_source(world, cluster=None):
     cluster, source = cluster or world.cluster(), world.server("db1")
     world.ledger.prepare(source)
@@ -176,6 +180,7 @@ def plain_source(world, cluster=None):
 
 def check_refused(cluster, file):
     """The cluster stays in the damaged file, and says why."""
+
     def problems():
         return {problem["kind"]: problem["text"] for problem in cluster.json("status")["problems"]}
 
@@ -187,7 +192,7 @@ def check_refused(cluster, file):
 @flavours(full=MYSQL, soak=[MARIADB, MARIADB_11])
 def test_a_torn_file_is_followed_up_to_its_last_complete_transaction(world):
     cluster, source = plain_source(world)
-    source.enable_semi_sync(2 ** 32 - 1)  # so commits wait from the moment at which it has restarted
+    source.enable_semi_sync(2**32 - 1)  # so commits wait from the moment at which it has restarted
     add_table(source)
     for number, shape in enumerate(["short", "zeros", "only_zeros", "hole_over_header"]):
         crash_with_waiting(cluster, source, insert(number, blocks=3 if number else 1500), insert(100))
@@ -248,7 +253,7 @@ def test_a_recovered_transaction_is_not_skipped_even_if_the_next_file_denies_it(
     crash_with_waiting(cluster, source, insert(1, blocks=9), insert(2))
     file = source.binlogs()[-1]
     intact = file.read_bytes()
-    file.write_bytes(tear(source, "hole_in_row")[1] + intact[transactions(intact)[-1]:][:BLOCK])
+    file.write_bytes(tear(source, "hole_in_row")[1] + intact[transactions(intact)[-1] :][:BLOCK])
     restart(cluster, source)
     check_refused(cluster, file)
     assert ids(source) == [1, 2] and cluster.variable("gtid_executed") == source.gtids()
@@ -285,8 +290,11 @@ def test_a_source_whose_gtids_went_back_is_neither_opened_nor_followed(world):
 
 # ---- a source that was replaced
 
-@pytest.mark.parametrize("shape, intact", [("zeros", 1), ("only_zeros", 0), ("hole_in_row", 1),
-                                           ("hole_over_header", 0), ("last_checksum", 0)])
+
+@pytest.mark.parametrize(
+    "shape, intact",
+    [("zeros", 1), ("only_zeros", 0), ("hole_in_row", 1), ("hole_over_header", 0), ("last_checksum", 0)],
+)
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_replaced_source_with_a_torn_binlog_is_rewound(world, shape, intact):
     topology = gated(world)

@@ -3,6 +3,7 @@
 Those packages are not available on Debian, so the layouts are imitated. AppArmor and SELinux are not enforced here;
 the test checks that the server needs no file outside the directories that their policies let it read.
 """
+
 import json
 
 import pytest
@@ -15,16 +16,27 @@ __all__ = ["site"]  # a fixture
 
 # the unit, its further lines, a script that arranges the options in /root/options, and the gate's option file
 LAYOUTS = {
-    "oracle_rpm": ("mysqld", "PermissionsStartOnly=true\nRestartPreventExitStatus=1",
-                   "mkdir /etc/my.cnf.d; cp /root/options /etc/my.cnf", "/etc/my.cnf.d/holdfast-gate-1.cnf"),
-    "rhel": ("mysqld", "PrivateTmp=true",
-             "mkdir /etc/my.cnf.d; cp /root/options /etc/my.cnf.d/mysql-server.cnf; "
-             "printf '[client-server]\\n!includedir /etc/my.cnf.d\\n' >/etc/my.cnf", "/etc/my.cnf.d/zz-holdfast-gate.cnf"),
-    "ubuntu": ("mysql", "PermissionsStartOnly=true\nExecStartPre=/bin/true",
-               "mkdir -p /etc/mysql/conf.d /etc/mysql/mysql.conf.d; cd /etc/mysql; cp /root/options mysql.conf.d/mysqld.cnf; "
-               "printf '!includedir /etc/mysql/%s/\\n' conf.d mysql.conf.d >mysql.cnf; "
-               "ln -sf /etc/mysql/mysql.cnf /etc/alternatives/my.cnf; ln -s /etc/alternatives/my.cnf .",
-               "/etc/mysql/mysql.conf.d/zz-holdfast-gate.cnf"),
+    "oracle_rpm": (
+        "mysqld",
+        "PermissionsStartOnly=true\nRestartPreventExitStatus=1",
+        "mkdir /etc/my.cnf.d; cp /root/options /etc/my.cnf",
+        "/etc/my.cnf.d/holdfast-gate-1.cnf",
+    ),
+    "rhel": (
+        "mysqld",
+        "PrivateTmp=true",
+        "mkdir /etc/my.cnf.d; cp /root/options /etc/my.cnf.d/mysql-server.cnf; "
+        "printf '[client-server]\\n!includedir /etc/my.cnf.d\\n' >/etc/my.cnf",
+        "/etc/my.cnf.d/zz-holdfast-gate.cnf",
+    ),
+    "ubuntu": (
+        "mysql",
+        "PermissionsStartOnly=true\nExecStartPre=/bin/true",
+        "mkdir -p /etc/mysql/conf.d /etc/mysql/mysql.conf.d; cd /etc/mysql; cp /root/options mysql.conf.d/mysqld.cnf; "
+        "printf '!includedir /etc/mysql/%s/\\n' conf.d mysql.conf.d >mysql.cnf; "
+        "ln -sf /etc/mysql/mysql.cnf /etc/alternatives/my.cnf; ln -s /etc/alternatives/my.cnf .",
+        "/etc/mysql/mysql.conf.d/zz-holdfast-gate.cnf",
+    ),
 }
 
 
@@ -33,8 +45,12 @@ def check_backup_with_private_tmp(site):
     for unit in NODE_UNITS:
         machine.write(f"/etc/systemd/system/{unit}.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive\n")
     program = machine.run("readlink", f"/proc/{machine.property('mysqld', 'MainPID')}/exe").out.strip()
-    machine.run("sh", "-ec", f"install -d -o holdfast /srv/archive; install -d -o mysql /srv/staging; ln -sf {program} /usr/sbin/mysqld; "
-                f"systemctl daemon-reload; systemctl restart {' '.join(NODE_UNITS)}")
+    machine.run(
+        "sh",
+        "-ec",
+        f"install -d -o holdfast /srv/archive; install -d -o mysql /srv/staging; ln -sf {program} /usr/sbin/mysqld; "
+        f"systemctl daemon-reload; systemctl restart {' '.join(NODE_UNITS)}",
+    )
     wait_until(lambda: site.holdfast("setting", "set", "backup_from_source=on"))
     site.holdfast("archive", "set", "file:///srv/archive")
     token = json.loads(site.holdfast("--format", "json", "token", "create", "--for", "backup").out)["token"]

@@ -1,4 +1,5 @@
 """The guard tests its server's volumes. Its report ranks the candidates."""
+
 import os
 import signal
 import threading
@@ -15,8 +16,11 @@ pytestmark = pytest.mark.background
 
 def volume_testers(server):
     supervisor = server.guard().supervisor
-    return {child.pid for name, child in children_of(server.process)
-            if name == "holdfast-volume" and child.parent == supervisor.pid}
+    return {
+        child.pid
+        for name, child in children_of(server.process)
+        if name == "holdfast-volume" and child.parent == supervisor.pid
+    }
 
 
 # ---- verdicts

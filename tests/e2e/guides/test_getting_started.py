@@ -2,6 +2,7 @@
 
 At first db1 and db2 run Debian's MariaDB, as a source and its replica. The other machines are empty.
 """
+
 import json
 import re
 import subprocess
@@ -9,8 +10,18 @@ import subprocess
 import pytest
 
 from gate.test_gate_systemd import install_mysql
-from harness import (MYSQL_8_4, PASSWORD, SOURCES, flavours, printed, printed_file, printed_line, substitute, wait_for,
-                     wait_until)
+from harness import (
+    MYSQL_8_4,
+    PASSWORD,
+    SOURCES,
+    flavours,
+    printed,
+    printed_file,
+    printed_line,
+    substitute,
+    wait_for,
+    wait_until,
+)
 from harness.machine import PATH, Machine
 from harness.pages import type_at_terminal
 from harness.sql import SqlEndpoint
@@ -46,8 +57,17 @@ class Person:
         self.world.note(f"{name}# {line}")
         if line == "reboot":
             return machine.reboot()
-        status, screen = type_at_terminal(self.world, "nsenter", f"--target={machine.first}", "--all", "env", "-i", PATH,
-                                          "sh", line=f"cd /root; {line.replace('TOKEN', self.token or '')}")
+        status, screen = type_at_terminal(
+            self.world,
+            "nsenter",
+            f"--target={machine.first}",
+            "--all",
+            "env",
+            "-i",
+            PATH,
+            "sh",
+            line=f"cd /root; {line.replace('TOKEN', self.token or '')}",
+        )
         assert status == 0, f"{line}\n{screen}\n{machine.journal()}"
         if token := re.search(r"holdfast gate install ([0-9a-f]{32}\S*)", screen):
             self.token = token[1]
@@ -71,21 +91,48 @@ def install_steps():
 
 
 def setup_steps():
-    return [*install_steps(), *printed("protect-a-source.md", "## Prepare the servers"),
-            *printed("managed-mode.md", "## Enable managed mode")]
+    return [
+        *install_steps(),
+        *printed("protect-a-source.md", "## Prepare the servers"),
+        *printed("managed-mode.md", "## Enable managed mode"),
+    ]
 
 
 def wire(world, machines, addresses=ADDRESSES):
-    switch = world.start("unshare", "--net", "sh", "-ec",
-                         "ip link add switch up type bridge; echo; exec sleep infinity", log=subprocess.PIPE)
+    switch = world.start(
+        "unshare",
+        "--net",
+        "sh",
+        "-ec",
+        "ip link add switch up type bridge; echo; exec sleep infinity",
+        log=subprocess.PIPE,
+    )
     if not switch.popen.stdout.readline():
         pytest.skip("a bridge cannot be made here")
     for name, machine in machines.items():
-        world.run(*machine.place.enter, "sh", "-ec", f"ip link add eth0 up type veth peer name {name} netns {switch.pid}; "
-                  f"ip address add {addresses[name]}/24 dev eth0", quiet=True)
-        world.run("nsenter", f"--net=/proc/{switch.pid}/ns/net", "ip", "link", "set", name, "master", "switch", "up",
-                  quiet=True)
-        machine.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{addresses[other]} {other}\n" for other in machines))
+        world.run(
+            *machine.place.enter,
+            "sh",
+            "-ec",
+            f"ip link add eth0 up type veth peer name {name} netns {switch.pid}; "
+            f"ip address add {addresses[name]}/24 dev eth0",
+            quiet=True,
+        )
+        world.run(
+            "nsenter",
+            f"--net=/proc/{switch.pid}/ns/net",
+            "ip",
+            "link",
+            "set",
+            name,
+            "master",
+            "switch",
+            "up",
+            quiet=True,
+        )
+        machine.write(
+            "/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{addresses[other]} {other}\n" for other in machines)
+        )
 
 
 def start_servers(machines):
@@ -99,19 +146,29 @@ def start_servers(machines):
 def boot_with_replication(machines):
     for number in (1, 2):
         machine = machines[f"db{number}"]
-        machine.write("/etc/mysql/mariadb.conf.d/60-binlog.cnf", (
-            f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\ninnodb_buffer_pool_size = 32M\n"
-            + printed_file("protect-a-source.md", "log_bin = mysql-bin")))
+        machine.write(
+            "/etc/mysql/mariadb.conf.d/60-binlog.cnf",
+            (
+                f"[mysqld]\nserver_id = {number}\nbind_address = 0.0.0.0\ninnodb_buffer_pool_size = 32M\n"
+                + printed_file("protect-a-source.md", "log_bin = mysql-bin")
+            ),
+        )
     for machine in machines.values():
         machine.boot()
     db1, db2 = Server(machines["db1"]), Server(machines["db2"])
     for server in (db1, db2):
         server.machine.run("systemctl", "enable", "--now", "mariadb")
-    db1.sql(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl; "
-            "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); "
-            f"CREATE USER app@localhost IDENTIFIED BY '{PASSWORD}'; GRANT SELECT, INSERT ON shop.* TO app@localhost")
-    db2.machine.run("mariadb", "-e", f"CHANGE MASTER TO MASTER_HOST = 'db1', MASTER_USER = 'repl', "
-                    f"MASTER_PASSWORD = '{PASSWORD}', MASTER_USE_GTID = slave_pos; START SLAVE")
+    db1.sql(
+        f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl; "
+        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); "
+        f"CREATE USER app@localhost IDENTIFIED BY '{PASSWORD}'; GRANT SELECT, INSERT ON shop.* TO app@localhost"
+    )
+    db2.machine.run(
+        "mariadb",
+        "-e",
+        f"CHANGE MASTER TO MASTER_HOST = 'db1', MASTER_USER = 'repl', "
+        f"MASTER_PASSWORD = '{PASSWORD}', MASTER_USE_GTID = slave_pos; START SLAVE",
+    )
     return db1, db2
 
 
@@ -121,11 +178,25 @@ def status(machine):
 
 def check_services(machine):
     assert machine.run("stat", "-c", "%U %a", "/etc/holdfast/shop.secret", "/etc/holdfast/shop.conf").out.split() == [
-        "holdfast", "600", "root", "644"]
+        "holdfast",
+        "600",
+        "root",
+        "644",
+    ]
     for unit in ("holdfast@shop", "holdfast-watch"):
         assert machine.property(unit, "UnitFileState") == "enabled"
-    wait_until(lambda: '"shop"' in machine.run("bash", "-c", r"exec 8<>/dev/tcp/127.0.0.1/8307; "
-                                               r"printf 'GET /clusters.json HTTP/1.0\r\n\r\n' >&8; cat <&8", quiet=True).out)
+    wait_until(
+        lambda: (
+            '"shop"'
+            in machine.run(
+                "bash",
+                "-c",
+                r"exec 8<>/dev/tcp/127.0.0.1/8307; "
+                r"printf 'GET /clusters.json HTTP/1.0\r\n\r\n' >&8; cat <&8",
+                quiet=True,
+            ).out
+        )
+    )
 
 
 def install_alarm_hook(person):
@@ -203,7 +274,9 @@ def lose_the_nodes(person, db1):
 
     node1.cut_power()
     person.type("db1", "systemctl stop mariadb")
-    person.follow(printed("managed-mode.md", "### Start a blocked server", "### Open a server without the nodes"), "db1")
+    person.follow(
+        printed("managed-mode.md", "### Start a blocked server", "### Open a server without the nodes"), "db1"
+    )
     db1.sql("INSERT INTO shop.orders VALUES (6)", **APP)
 
 
@@ -221,16 +294,22 @@ def test_from_the_package_to_automatic_failover_without_an_editor(world):
     person.wait_status("^writes: yes\nprotected: yes\n(.*\n)*failover: ready")
     for name in NODES:
         check_services(machines[name])
-    assert [machines[name].property(unit, "NRestarts") for name, unit in
-            [("node1", "holdfast@shop"), ("db1", "mariadb"), ("db2", "mariadb")]] == ["0"] * 3
+    assert [
+        machines[name].property(unit, "NRestarts")
+        for name, unit in [("node1", "holdfast@shop"), ("db1", "mariadb"), ("db2", "mariadb")]
+    ] == ["0"] * 3
 
     watch(person)
     maintain(person)
     switch_and_switch_back(person)
     node1.cut_power()
     node1.boot()
-    wait_for(lambda: sorted(row["id"] for row in status(node1)["members"]
-                            if row["role"] == "voter" and row["state"] != "unreachable"), [1, 2, 3])
+    wait_for(
+        lambda: sorted(
+            row["id"] for row in status(node1)["members"] if row["role"] == "voter" and row["state"] != "unreachable"
+        ),
+        [1, 2, 3],
+    )
     wait_until(lambda: re.search(r"failover: +ready", node2.run("holdfast", "status", quiet=True).out))
 
     db1.sql("INSERT INTO shop.orders VALUES (1)", **APP)
@@ -259,10 +338,14 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
     for server in servers:
         server.machine.run("systemctl", "enable", "--now", "mysqld")
         wait_until(lambda: server.value("SELECT 1"), 120)
-    db1.sql(f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl;" + "".join(
-        line for prompt, line in printed("accounts.md", "## The operator account") if prompt == "mysql>"))
-    db2.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1', SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', "
-            "SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1; START REPLICA")
+    db1.sql(
+        f"CREATE USER repl IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION SLAVE ON *.* TO repl;"
+        + "".join(line for prompt, line in printed("accounts.md", "## The operator account") if prompt == "mysql>")
+    )
+    db2.sql(
+        f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1', SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', "
+        "SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1; START REPLICA"
+    )
     processes = [server.machine.property("mysqld", "MainPID") for server in servers]
 
     commands = [command for command in setup_steps() if command.line.startswith("holdfast")]
@@ -279,28 +362,38 @@ def test_a_mysql_pair_needs_one_command_on_a_node_and_one_on_each_host(world):
 def test_configuration_files_by_hand(world):
     machines = {name: Machine(world, name) for name in NODES}
     wire(world, machines)
-    person, (make_secret, *start) = Person(world, machines), printed("install.md",
-                                                                     "### Write the configuration files")
+    person, (make_secret, *start) = Person(world, machines), printed("install.md", "### Write the configuration files")
     for machine in machines.values():
         machine.install_holdfast()
         machine.boot()
     person.follow([make_secret])
     for number, (name, machine) in enumerate(machines.items(), 1):
         machine.write("/root/secret", machines["node1"].path("/root/secret").read_text())
-        machine.write("/etc/holdfast/shop.conf", substitute(printed_file("install.md", "[node]"), {
-            "id = 1": f"id = {number}", "listen = 10.0.0.1": f"listen = {ADDRESSES[name]}"}))
+        machine.write(
+            "/etc/holdfast/shop.conf",
+            substitute(
+                printed_file("install.md", "[node]"),
+                {"id = 1": f"id = {number}", "listen = 10.0.0.1": f"listen = {ADDRESSES[name]}"},
+            ),
+        )
         person.follow(start, name)
     wait_for(lambda: [row["state"] for row in status(machines["node1"])["members"]].count("follower"), 2)
 
     # The page and the metrics, for other machines.
     node1, login = machines["node1"], "eye:" + "x" * 16
-    for name, text in zip(("cert.pem", "key.pem", "logins"), [*(path.read_text() for path in world.certificate("node1")), login]):
+    for name, text in zip(
+        ("cert.pem", "key.pem", "logins"), [*(path.read_text() for path in world.certificate("node1")), login]
+    ):
         node1.write(f"/etc/holdfast/watch-{name}", text)
     node1.write("/etc/holdfast/watch.ini", printed_file("monitoring.md", "[http]"))
     person.type("node1", "systemctl restart holdfast-watch")
-    for path in re.findall(r"`(/(?:metrics|cluster/shop/(?:livez|readyz|status.json)|clusters.json))`",
-                           (SOURCES / "docs/monitoring.md").read_text()):
-        wait_until(lambda: person.type("node2", f"curl -sSfk -o /dev/null -u {login} https://node1:8307{path}") == "", 20)
+    for path in re.findall(
+        r"`(/(?:metrics|cluster/shop/(?:livez|readyz|status.json)|clusters.json))`",
+        (SOURCES / "docs/monitoring.md").read_text(),
+    ):
+        wait_until(
+            lambda: person.type("node2", f"curl -sSfk -o /dev/null -u {login} https://node1:8307{path}") == "", 20
+        )
 
 
 @pytest.mark.full
@@ -313,8 +406,11 @@ def test_one_machine_with_and_without_systemd(world):
     # Without a name the cluster is "holdfast", whose file is the package's.
     person.type("one", "holdfast init --address 127.0.0.1")
     assert machine.property("holdfast", "ActiveState") == "active"
-    assert machine.path("/etc/holdfast/holdfast.conf").read_text().startswith(
-        (SOURCES / "packaging/system/holdfast.conf").read_text())
+    assert (
+        machine.path("/etc/holdfast/holdfast.conf")
+        .read_text()
+        .startswith((SOURCES / "packaging/system/holdfast.conf").read_text())
+    )
     person.type("one", "systemctl stop holdfast")
     assert "127.0.0.1:4308" in person.type("one", "holdfast init --name shop --address 127.0.0.1")
     person.type("one", "systemctl stop holdfast@shop")

@@ -1,4 +1,5 @@
 """The recipes of the documents that need no systemd, as they are printed. test_getting_started.py has the others."""
+
 import re
 import time
 
@@ -20,8 +21,10 @@ class Site:
         self.reader = Reader(self.node, {"db1": source, "10.0.0.%": "127.0.0.1"})
         source.use_dump_programs()
         self.follow(printed("accounts.md", "## The operator account"))
-        source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, status VARCHAR(20));"
-                   "INSERT INTO shop.orders VALUES (1, 'new'), (2, 'new')")
+        source.sql(
+            "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, status VARCHAR(20));"
+            "INSERT INTO shop.orders VALUES (1, 'new'), (2, 'new')"
+        )
         self.follow(printed("protect-a-source.md", "holdfast source protect"))
 
     def follow(self, commands, **values):
@@ -34,7 +37,9 @@ class Site:
 
     def backup_steps(self):
         """They load a backup of db1 into db4. The last one makes it a replica."""
-        return printed("replicas.md", "#### MariaDB") if self.source.is_mariadb else printed("replicas.md", "#### MySQL")
+        return (
+            printed("replicas.md", "#### MariaDB") if self.source.is_mariadb else printed("replicas.md", "#### MySQL")
+        )
 
     def check_replicates(self, *replicas):
         self.source.sql("INSERT INTO shop.orders SELECT MAX(id) + 1, 'new' FROM shop.orders")
@@ -74,9 +79,11 @@ def test_replicas_are_moved_built_and_rebuilt(site):
 def test_a_wrong_update_is_found_shown_and_undone(site):
     source = site.source
     source.sql("SET GLOBAL binlog_row_metadata = FULL")
-    source.sql("USE shop; CREATE TABLE invoices (id INT); DROP TABLE invoices;"
-               "CREATE TABLE items (shop INT, code VARCHAR(9)); INSERT INTO items VALUES (3, 'a,b');"
-               f"INSERT INTO orders VALUES {','.join(f'({n}, NULL)' for n in range(3, 1001))}")
+    source.sql(
+        "USE shop; CREATE TABLE invoices (id INT); DROP TABLE invoices;"
+        "CREATE TABLE items (shop INT, code VARCHAR(9)); INSERT INTO items VALUES (3, 'a,b');"
+        f"INSERT INTO orders VALUES {','.join(f'({n}, NULL)' for n in range(3, 1001))}"
+    )
     before, began = source.content(), time.time() - 1
     source.sql("USE shop; UPDATE orders SET status='x'")
 
@@ -107,7 +114,10 @@ def test_a_cluster_is_set_up_securely(world, site):
     source, (certificate, key) = site.source, world.certificate("db1", "-addext", "subjectAltName=IP:127.0.0.1")
     source.options += [f"--ssl-cert={certificate}", f"--ssl-key={key}"]
     source.restart()
-    site.follow(printed("security.md", "## Verify the nodes", "## Restrict accounts", "## Verify the database servers"), **{"/etc/holdfast/source-ca.pem": certificate})
+    site.follow(
+        printed("security.md", "## Verify the nodes", "## Restrict accounts", "## Verify the database servers"),
+        **{"/etc/holdfast/source-ca.pem": certificate},
+    )
     assert "BEGIN CERTIFICATE" in (world.dir / "holdfast-ca.pem").read_text()
     site.node.stop()
     site.node.start()

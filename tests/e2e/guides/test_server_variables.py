@@ -1,4 +1,5 @@
 """protocol/policy/server_variables.h lists exactly the variables that the code sets on a database server."""
+
 import fnmatch
 import re
 
@@ -9,10 +10,12 @@ from harness import SOURCES
 pytestmark = pytest.mark.quick
 
 TABLE = SOURCES / "protocol/policy/server_variables.h"
-STRINGS = re.compile(r'''/\*.*?\*/|'(?:\\.|[^'\\])'|((?:"(?:\\.|[^"\\])*"[\s\\]*)+)''', re.S)
+STRINGS = re.compile(r"""/\*.*?\*/|'(?:\\.|[^'\\])'|((?:"(?:\\.|[^"\\])*"[\s\\]*)+)""", re.S)
 # A string that only quotes a statement, as advice, has other words before it.
-STATEMENT = re.compile(r"(?:^|\\n)(?:SET (?:GLOBAL |PERSIST |PERSIST_ONLY |@@GLOBAL\.|%s (?=[\w%]))|RESET PERSIST (?:IF EXISTS )?|INSTALL PLUGIN )"
-                       r"([\w%]*)((?:(?!\\n).)*)")
+STATEMENT = re.compile(
+    r"(?:^|\\n)(?:SET (?:GLOBAL |PERSIST |PERSIST_ONLY |@@GLOBAL\.|%s (?=[\w%]))|RESET PERSIST (?:IF EXISTS )?|INSTALL PLUGIN )"
+    r"([\w%]*)((?:(?!\\n).)*)"
+)
 FURTHER_NAME = re.compile(r", (?:GLOBAL |PERSIST |@@GLOBAL\.)?([\w%]+) = ")
 ONLY_ADVICE = {"protocol/policy/setting_checks.c", "tools/cli/cmd_check.c", "tools/rows/log/find.c"}
 
@@ -25,15 +28,27 @@ COMPUTED = {
     "tools/backup/create/unpack.c": (1, [INITIAL_GTIDS]),
     "tools/backup/copy/copy.c": (1, [INITIAL_GTIDS]),
     "tools/common/mysqld/read_only.c": (1, [STRICTEST]),
-    "tools/common/mysqld/semi_sync.c": (4, [SEMI_SYNC_ENDINGS, ACKNOWLEDGES,
-                                 ("protocol/dialect/replication.def", r"TEXT\(semi_sync_plugin,(.*?)\)", "{}")]),
-    "tools/ha/failover/change_runner.c": (1, [("tools/ha/failover/change_runner.c", r"durability\[\] = \{(.*?)\}", "{}")]),
+    "tools/common/mysqld/semi_sync.c": (
+        4,
+        [
+            SEMI_SYNC_ENDINGS,
+            ACKNOWLEDGES,
+            ("protocol/dialect/replication.def", r"TEXT\(semi_sync_plugin,(.*?)\)", "{}"),
+        ],
+    ),
+    "tools/ha/failover/change_runner.c": (
+        1,
+        [("tools/ha/failover/change_runner.c", r"durability\[\] = \{(.*?)\}", "{}")],
+    ),
     "tools/ha/gate/guard.c": (1, [STRICTEST]),
     "tools/ha/gate/leave.c": (1, [STRICTEST]),
     "tools/ha/gate/start.c": (1, [("tools/ha/gate/start.c", r'start_put_switch\(&?sql, ("\w+")', "{}")]),
     "tools/ha/replica/move.c": (1, [ACKNOWLEDGES]),
     "tools/backup/restore/tuning.c": (3, [("tools/backup/restore/tuning.c", r'\{\{(".*?)\}', "{}")]),
-    "tools/ha/source/protect.c": (5, [SEMI_SYNC_ENDINGS, ("tools/ha/source/protect.c", r"DURABILITY\[\] = \{(.*?)\}", "{}")]),
+    "tools/ha/source/protect.c": (
+        5,
+        [SEMI_SYNC_ENDINGS, ("tools/ha/source/protect.c", r"DURABILITY\[\] = \{(.*?)\}", "{}")],
+    ),
 }
 
 
@@ -43,8 +58,13 @@ def strings_in(text):
 
 
 def names_in_statements(path):
-    return [name for string in strings_in(path.read_text()) for first, rest in STATEMENT.findall(string)
-            for name in (first, *FURTHER_NAME.findall(rest)) if not name.startswith("holdfast_")]
+    return [
+        name
+        for string in strings_in(path.read_text())
+        for first, rest in STATEMENT.findall(string)
+        for name in (first, *FURTHER_NAME.findall(rest))
+        if not name.startswith("holdfast_")
+    ]
 
 
 def names_from(file, pattern, form):
@@ -55,8 +75,13 @@ def names_from(file, pattern, form):
 
 
 def start_options():
-    text = "".join(re.search(pattern, (SOURCES / file).read_text(), re.S)[0] for file, pattern in [
-        ("tools/ha/gate/start.c", r"void start_put_options.*?\n\}"), ("protocol/dialect/settings.def", r"TEXT\(offline_start_options.*?\)\n")])
+    text = "".join(
+        re.search(pattern, (SOURCES / file).read_text(), re.S)[0]
+        for file, pattern in [
+            ("tools/ha/gate/start.c", r"void start_put_options.*?\n\}"),
+            ("protocol/dialect/settings.def", r"TEXT\(offline_start_options.*?\)\n"),
+        ]
+    )
     return [name.replace("-", "_") for string in strings_in(text) for name in re.findall(r"(?:^|\\n)([\w-]+)=", string)]
 
 
@@ -71,7 +96,11 @@ def test_the_table_has_exactly_the_variables_that_are_set():
                     computed[file] = computed.get(file, 0) + 1
                 else:
                     patterns.add(name.replace("%s", "*"))
-    assert computed == {file: count for file, (count, _) in COMPUTED.items()}, "say in COMPUTED where a new name comes from"
+    assert computed == {file: count for file, (count, _) in COMPUTED.items()}, (
+        "say in COMPUTED where a new name comes from"
+    )
     patterns.update(name for _, origins in COMPUTED.values() for origin in origins for name in names_from(*origin))
     assert not [pattern for pattern in patterns if not fnmatch.filter(listed, pattern)], "these have no row"
-    assert not [name for name in listed if not any(fnmatch.fnmatch(name, pattern) for pattern in patterns)], "these are never set"
+    assert not [name for name in listed if not any(fnmatch.fnmatch(name, pattern) for pattern in patterns)], (
+        "these are never set"
+    )

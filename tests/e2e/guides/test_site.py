@@ -1,4 +1,5 @@
 """The documentation builds as a self-contained, searchable site."""
+
 import html
 import json
 import os
@@ -26,10 +27,20 @@ def evaluate(world, page, expression):
     """Returns the value of a JavaScript expression on a page, in a window of a small laptop."""
     need_program("chromium", "--version")
     copy = page.with_name("measured.html")
-    copy.write_text(page.read_text() + f"<script>setTimeout(() => document.title = JSON.stringify({expression}), 500)</script>")
+    copy.write_text(
+        page.read_text() + f"<script>setTimeout(() => document.title = JSON.stringify({expression}), 500)</script>"
+    )
     root = ["--no-sandbox"] if os.geteuid() == 0 else []
-    dom = world.run("chromium", *OPTIONS, *root, f"--user-data-dir={world.dir}/chromium", "--window-size=1280,800",
-                    "--dump-dom", copy.as_uri(), quiet=True).out
+    dom = world.run(
+        "chromium",
+        *OPTIONS,
+        *root,
+        f"--user-data-dir={world.dir}/chromium",
+        "--window-size=1280,800",
+        "--dump-dom",
+        copy.as_uri(),
+        quiet=True,
+    ).out
     return json.loads(html.unescape(re.search("(?s)<title>(.*?)</title>", dom)[1]))
 
 
@@ -57,15 +68,21 @@ def test_a_copy_button_copies_the_commands_that_the_tests_run_and_nothing_else(w
 def test_no_table_of_the_reference_is_cut_off(world):
     site = build_site(world)
     for name in ("checks", "problems", "settings", "errors"):
-        excess = evaluate(world, site / name / "index.html", """[...document.querySelectorAll("article table")]
-            .map(table => table.scrollWidth - table.closest("article").clientWidth)""")
+        excess = evaluate(
+            world,
+            site / name / "index.html",
+            """[...document.querySelectorAll("article table")]
+            .map(table => table.scrollWidth - table.closest("article").clientWidth)""",
+        )
         assert excess and max(excess) <= 1, name
 
 
 @pytest.mark.full
 def test_the_site_is_searchable_and_loads_nothing_from_other_hosts(world):
     site = build_site(world)
-    pages = {f"/{file.relative_to(site)}".removesuffix("index.html"): file.read_text() for file in site.rglob("index.html")}
+    pages = {
+        f"/{file.relative_to(site)}".removesuffix("index.html"): file.read_text() for file in site.rglob("index.html")
+    }
 
     def targets(pattern):
         return {urlsplit(urljoin(path, url)) for path, text in pages.items() for url in re.findall(pattern, text)}
@@ -74,8 +91,11 @@ def test_the_site_is_searchable_and_loads_nothing_from_other_hosts(world):
     assert loaded and [url for url in loaded if url.netloc or not (site / url.path[1:]).exists()] == []
 
     # MkDocs does not check anchors, and derives them from headings differently than GitHub.
-    assert [url for url in targets(r'<a href="([^"]*#[^"]+)"')
-            if not url.netloc and f'id="{url.fragment}"' not in pages[url.path]] == []
+    assert [
+        url
+        for url in targets(r'<a href="([^"]*#[^"]+)"')
+        if not url.netloc and f'id="{url.fragment}"' not in pages[url.path]
+    ] == []
 
     index = json.loads((site / "search/search_index.json").read_text())
     assert {"emergencies/#commits-hang", "commands/#undo"} <= {entry["location"] for entry in index["docs"]}

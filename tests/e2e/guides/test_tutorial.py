@@ -1,4 +1,5 @@
 """An ordinary user types the commands of docs/tutorial.md into one shell, on one machine with the package."""
+
 import os
 import pty
 import re
@@ -19,10 +20,24 @@ class Shell:
         terminal, other_end = pty.openpty()
         self.world, self.values, self.keys = machine.world, {}, open(terminal, "r+b", buffering=0)
         self.world.cleanup.callback(self.keys.close)
-        self.world.start("nsenter", f"--target={machine.first}", "--all", "env", "-i", PATH.replace("/usr/sbin:", ""),
-                         f"USER={user}", "setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups", "sh", "-c",
-                         "PS1='[status $?]' exec setsid --ctty --wait bash --norc --noediting -i >&0 2>&0",
-                         log="shell.log", stdin=other_end)
+        self.world.start(
+            "nsenter",
+            f"--target={machine.first}",
+            "--all",
+            "env",
+            "-i",
+            PATH.replace("/usr/sbin:", ""),
+            f"USER={user}",
+            "setpriv",
+            f"--reuid={user}",
+            f"--regid={user}",
+            "--init-groups",
+            "sh",
+            "-c",
+            "PS1='[status $?]' exec setsid --ctty --wait bash --norc --noediting -i >&0 2>&0",
+            log="shell.log",
+            stdin=other_end,
+        )
         os.close(other_end)
         self.read()
 
@@ -40,8 +55,10 @@ class Shell:
             self.keys.write(f"{substitute(line, self.values)}\n".encode())
             screen = self.read()
             assert re.search(PROMPT, screen)[1] == "0", screen
-            for name, pattern in (("TOKEN", r"holdfast gate install ([0-9a-f]{32}\S*)"),
-                                  ("GTID", r"(?m)^[\d-]+ [\d:]+ +(\d+-\d+-\d+) ")):
+            for name, pattern in (
+                ("TOKEN", r"holdfast gate install ([0-9a-f]{32}\S*)"),
+                ("GTID", r"(?m)^[\d-]+ [\d:]+ +(\d+-\d+-\d+) "),
+            ):
                 if found := re.findall(pattern, screen):
                     self.values |= {name: found[-1]}
         return screen
@@ -66,7 +83,8 @@ def test_the_tutorial_can_be_followed_on_one_machine(world):
     machine.path("/tmp/tutorial/db1.cnf").write_text(printed_file("tutorial.md", "[mysqld]"))
     shell.follow(start)
     assert "protected: yes\nmode: protected" in shell.follow(
-        printed("tutorial.md", "### Create a cluster", "### Protect db1, and give it a replica"))
+        printed("tutorial.md", "### Create a cluster", "### Protect db1, and give it a replica")
+    )
     *commands, status = printed("tutorial.md", "### Kill the source")
     shell.follow(commands)
     wait_until(lambda: "writes: down" in shell.follow([status]))
@@ -82,6 +100,11 @@ def test_the_tutorial_can_be_followed_on_one_machine(world):
     wait_until(lambda: re.search(r":3312 +candidate +replicating", shell.follow([server_list])))
 
     assert orders(shell.follow(printed("tutorial.md", "### Undo an UPDATE"))) == ["new", "paid", "shipped"]
-    assert orders(shell.follow(printed("tutorial.md", "### Restore a dropped table"))) == ["new", "paid", "shipped", "new"]
+    assert orders(shell.follow(printed("tutorial.md", "### Restore a dropped table"))) == [
+        "new",
+        "paid",
+        "shipped",
+        "new",
+    ]
     shell.follow(printed("tutorial.md", "## Clean up"))
     wait_until(lambda: not re.search("holdfast|mariadb", machine.run("ps", "-u", "alice", quiet=True).out))

@@ -2,6 +2,7 @@
 
 Each part has `tries`, a list of the ledger's Try. An outcome other than OK is the error that the client saw.
 """
+
 import itertools
 import subprocess
 import threading
@@ -26,8 +27,11 @@ class Part:
     def wait_commits(self, count=10, seconds=60):
         __tracebackhide__ = True
         began = now()
-        wait_until(lambda: sum(t.began > began and t.outcome == OK for t in self.tries[-2000:]) >= count,
-                   seconds, f"{type(self).__name__} makes {count} more commits")
+        wait_until(
+            lambda: sum(t.began > began and t.outcome == OK for t in self.tries[-2000:]) >= count,
+            seconds,
+            f"{type(self).__name__} makes {count} more commits",
+        )
 
     def errors(self, since=0):
         return [t.outcome for t in self.tries[:] if t.outcome != OK and t.ended > since]
@@ -80,8 +84,16 @@ class Pool(Part):
         self.is_in_ledger = not database
         client = next(world.ledger.clients)
         program = program or need_node_program(E2E / "connectors/pool.js", "mysql2")
-        self.process = world.start(*place.enter, *program, port, rate, client * 10**9, *[database] * bool(database),
-                                   env={"QUERY_TIMEOUT_MS": str(query_timeout * 1000)}, log=subprocess.PIPE)
+        self.process = world.start(
+            *place.enter,
+            *program,
+            port,
+            rate,
+            client * 10**9,
+            *[database] * bool(database),
+            env={"QUERY_TIMEOUT_MS": str(query_timeout * 1000)},
+            log=subprocess.PIPE,
+        )
         world.background(self.read, client)
         self.wait_commits()
 

@@ -1,7 +1,8 @@
 """Base backups of real servers.
 
-    backup = create_backup(world, cluster, replica)     # the cluster needs an archive: see uploads.py
+backup = create_backup(world, cluster, replica)     # the cluster needs an archive: see uploads.py
 """
+
 from .programs import need
 
 
@@ -31,8 +32,9 @@ def backup_words(server, *words):
 
 def host_config(server):
     """The server's option file, with what the harness otherwise gives on the command line."""
-    return server.world.file(f"{server}-host.cnf",
-                             f"{server.config.read_text()}socket = {server.socket}\nserver_id = {server.port}\n")
+    return server.world.file(
+        f"{server}-host.cnf", f"{server.config.read_text()}socket = {server.socket}\nserver_id = {server.port}\n"
+    )
 
 
 def create_backup(world, cluster, server, *words):

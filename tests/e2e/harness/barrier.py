@@ -1,4 +1,5 @@
 """Access to the page of a server's barrier, which tools/barrier/page.h describes."""
+
 import contextlib
 import ctypes
 from pathlib import Path
@@ -8,9 +9,12 @@ LIBC.shmat.restype = ctypes.c_void_p
 
 
 class Page(ctypes.Structure):
-    _fields_ = [*((name, ctypes.c_uint64) for name in ("magic", "process", "written", "waits", "blocked_at")),
-                ("waiting", ctypes.c_uint32), ("changes", ctypes.c_uint32),
-                *((name, ctypes.c_uint64) for name in ("state", "lifts", "era", "held"))]
+    _fields_ = [
+        *((name, ctypes.c_uint64) for name in ("magic", "process", "written", "waits", "blocked_at")),
+        ("waiting", ctypes.c_uint32),
+        ("changes", ctypes.c_uint32),
+        *((name, ctypes.c_uint64) for name in ("state", "lifts", "era", "held")),
+    ]
 
 
 @contextlib.contextmanager

@@ -1,4 +1,5 @@
 """Parts of the benchmarks, bench_*.py. Only ratios within one run mean something, so the rivals take turns."""
+
 import os
 import re
 import statistics
@@ -14,8 +15,11 @@ RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2"]
 
 def room_for_load(flavour):
     """Options for a server. Those of the tests are too small for a benchmark."""
-    return ["--innodb-buffer-pool-size=256M", "--max-connections=300",
-            "--innodb-log-file-size=256M" if flavour.startswith("mariadb") else "--innodb-redo-log-capacity=256M"]
+    return [
+        "--innodb-buffer-pool-size=256M",
+        "--max-connections=300",
+        "--innodb-log-file-size=256M" if flavour.startswith("mariadb") else "--innodb-redo-log-capacity=256M",
+    ]
 
 
 def turns(rivals, rounds=ROUNDS):
@@ -47,17 +51,32 @@ class Sysbench:
     def __init__(self, world, server):
         need_program("sysbench")
         self.world = world
-        self.command = ["sysbench", "oltp_insert", f"--mysql-socket={server.socket}", "--mysql-user=root",
-                        "--mysql-db=bench", "--table-size=1000"]
+        self.command = [
+            "sysbench",
+            "oltp_insert",
+            f"--mysql-socket={server.socket}",
+            "--mysql-user=root",
+            "--mysql-db=bench",
+            "--table-size=1000",
+        ]
         server.sql("CREATE DATABASE IF NOT EXISTS bench")
         world.run(*self.command, "prepare", quiet=True)
 
     def run(self, clients, seconds=SECONDS, patience=120):
         """Returns the commits per second, and the 99th percentile of their time in milliseconds."""
-        out = self.world.run(*self.command, f"--threads={clients}", f"--time={seconds}", "--percentile=99", "run",
-                             quiet=True, timeout=seconds + patience).out
-        return (float(re.search(r"transactions: +\d+ +\(([\d.]+)", out)[1]),
-                float(re.search(r"99th percentile: +([\d.]+)", out)[1]))
+        out = self.world.run(
+            *self.command,
+            f"--threads={clients}",
+            f"--time={seconds}",
+            "--percentile=99",
+            "run",
+            quiet=True,
+            timeout=seconds + patience,
+        ).out
+        return (
+            float(re.search(r"transactions: +\d+ +\(([\d.]+)", out)[1]),
+            float(re.search(r"99th percentile: +([\d.]+)", out)[1]),
+        )
 
 
 class ProcessorTime:
@@ -112,7 +131,15 @@ class Results:
     def print_ratios(self, row):
         """Compares a row with each other one. A ratio is the median of those of the rounds."""
         for other in filter(row.__ne__, self.rows):
-            ratios = {column: sorted(ours / theirs for ours, theirs in zip(values, self.rows[other][column]))
-                      for column, values in self.rows[row].items() if self.rows[other].get(column)}
-            print(f"{row}, relative to {other}:", "; ".join(
-                f"{column} {statistics.median(of):.2f} ({of[0]:.2f} to {of[-1]:.2f})" for column, of in ratios.items()))
+            ratios = {
+                column: sorted(ours / theirs for ours, theirs in zip(values, self.rows[other][column]))
+                for column, values in self.rows[row].items()
+                if self.rows[other].get(column)
+            }
+            print(
+                f"{row}, relative to {other}:",
+                "; ".join(
+                    f"{column} {statistics.median(of):.2f} ({of[0]:.2f} to {of[-1]:.2f})"
+                    for column, of in ratios.items()
+                ),
+            )

@@ -1,4 +1,5 @@
 """Compares a server's binlog file with a copy of it, byte by byte."""
+
 import os
 
 MAGIC, MAGIC_OF_ENCRYPTED = b"\xfebin", b"\xfdbin"
@@ -9,7 +10,7 @@ CHUNK = 1 << 20
 
 def without_in_use_bit(head):
     """A server sets this bit while it writes the file, and a crash leaves it set. A copy never has it."""
-    return head[:FLAGS] + bytes([head[FLAGS] & 0xfe]) + head[FLAGS + 1:]
+    return head[:FLAGS] + bytes([head[FLAGS] & 0xFE]) + head[FLAGS + 1 :]
 
 
 def common_length(a, b):
@@ -47,14 +48,25 @@ def as_sent(server, file):
     """
     head = head_of(file)
     second = 4 + int.from_bytes(head[13:17], "little")  # the event after the format description
-    by_mariadb = head[:4] == MAGIC and head[second + 4:second + 5] == bytes([START_ENCRYPTION])
+    by_mariadb = head[:4] == MAGIC and head[second + 4 : second + 5] == bytes([START_ENCRYPTION])
     if not by_mariadb and head[:4] != MAGIC_OF_ENCRYPTED:
         return file
     sent = server.dir / f"sent.{file.name}"
-    server.world.run(server.bin / "mysqlbinlog", "--no-defaults", "--read-from-remote-server", "--raw", "-u", "root",
-                     "-S", server.socket, f"--result-file={server.dir}/sent.", file.name, quiet=True)
+    server.world.run(
+        server.bin / "mysqlbinlog",
+        "--no-defaults",
+        "--read-from-remote-server",
+        "--raw",
+        "-u",
+        "root",
+        "-S",
+        server.socket,
+        f"--result-file={server.dir}/sent.",
+        file.name,
+        quiet=True,
+    )
     if by_mariadb:  # both begin alike, but only the START_ENCRYPTION that is sent is marked as ignorable
-        expected = bytearray(without_in_use_bit(head)[:second + 36])
+        expected = bytearray(without_in_use_bit(head)[: second + 36])
         expected[second + 17] |= 0x80
-        assert without_in_use_bit(head_of(sent))[:second + 36] == expected, f"{sent} is not a copy of {file}"
+        assert without_in_use_bit(head_of(sent))[: second + 36] == expected, f"{sent} is not a copy of {file}"
     return sent

@@ -1,4 +1,5 @@
 """The status page of a node, as Chromium draws it."""
+
 import html
 import os
 import re
@@ -6,8 +7,17 @@ from pathlib import Path
 
 from .programs import need_program
 
-OPTIONS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-           "--disable-component-update", "--disable-sync", "--hide-scrollbars", "--virtual-time-budget=1500"]
+OPTIONS = [
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--hide-scrollbars",
+    "--virtual-time-budget=1500",
+]
 
 
 class Browser:
@@ -17,8 +27,16 @@ class Browser:
 
     def run(self, node, *options, path=""):
         root = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to use its sandbox as root
-        return self.world.run(*node.place.enter, "chromium", *OPTIONS, *root, f"--user-data-dir={self.world.dir}/chromium",
-                              *options, f"http://{node.http_address}/{path}", quiet=True).out
+        return self.world.run(
+            *node.place.enter,
+            "chromium",
+            *OPTIONS,
+            *root,
+            f"--user-data-dir={self.world.dir}/chromium",
+            *options,
+            f"http://{node.http_address}/{path}",
+            quiet=True,
+        ).out
 
     def text(self, node, path=""):
         """What the page shows: a line for each section, with "|" where a part ends."""
@@ -37,5 +55,9 @@ class Browser:
         folder.mkdir(parents=True, exist_ok=True)
         for scheme, number in (("light", 1), ("dark", 0)):
             for device, size in (("desktop", "1200,1600"), ("phone", "390,2000")):
-                self.run(node, f"--blink-settings=preferredColorScheme={number}", f"--window-size={size}",
-                         f"--screenshot={folder}/{name}-{scheme}-{device}.png")
+                self.run(
+                    node,
+                    f"--blink-settings=preferredColorScheme={number}",
+                    f"--window-size={size}",
+                    f"--screenshot={folder}/{name}-{scheme}-{device}.png",
+                )

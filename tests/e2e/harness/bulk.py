@@ -1,4 +1,5 @@
 """Clients that make a source write its binlog at a steady, high rate, and a node's way back under that load."""
+
 import os
 import threading
 import time
@@ -13,8 +14,10 @@ class Bulk:
     """Commits random rows to a BLACKHOLE table, at `rate` MB/s if the machine can. It needs MySQL."""
 
     def __init__(self, world, source, rate, clients=4):
-        source.sql("CREATE DATABASE IF NOT EXISTS ballast; CREATE TABLE ballast.hole (v LONGBLOB) ENGINE=BLACKHOLE; "
-                   f"SET GLOBAL binlog_cache_size = {4 * ROW}")
+        source.sql(
+            "CREATE DATABASE IF NOT EXISTS ballast; CREATE TABLE ballast.hole (v LONGBLOB) ENGINE=BLACKHOLE; "
+            f"SET GLOBAL binlog_cache_size = {4 * ROW}"
+        )
         self.source, self.rate, self.commits, self.stopped = source, rate * MB, [], threading.Event()
         self.clients = [world.background(self.write, clients) for _ in range(clients)]
         world.cleanup.callback(self.stopped.set)
@@ -47,6 +50,7 @@ class Bulk:
 
 def wait_back_on_log(node, leader, seconds, steady=3):
     """Waits until a node has followed the leader's log closely for `steady` seconds. Returns when that began."""
+
     def applied(member):
         return int(dict(member.sql("SHOW STATUS LIKE 'Holdfast_applied_index'"))["Holdfast_applied_index"] or 0)
 

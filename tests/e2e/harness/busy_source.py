@@ -2,6 +2,7 @@
 
 For tests that do something to the nodes or their network, and measure how long commits pause.
 """
+
 from .disk import SickDisk
 from .network import LOOPBACK
 from .timing import now

@@ -3,6 +3,7 @@
 Happy path: bytes pass in both directions, and each statement is noted. TLS ends at the cable, with a
 certificate of its own, so that encrypted statements are seen too. Compressed connections pass unseen.
 """
+
 import contextlib
 import re
 import select
@@ -229,7 +230,7 @@ class Connection:
             self.user = body[32:].split(b"\0")[0].decode(errors="replace")
 
     def query(self, header, body):
-        text = body[3 if self.flags & CLIENT_QUERY_ATTRIBUTES else 1:]  # two bytes say "no attributes"
+        text = body[3 if self.flags & CLIENT_QUERY_ATTRIBUTES else 1 :]  # two bytes say "no attributes"
         fault = self.cable.see(Statement(self.user, text.decode(errors="replace")))
         kind = fault.kind if fault else None
         if kind == "fail":

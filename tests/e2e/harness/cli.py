@@ -1,4 +1,5 @@
 """Runs the command line tool, for whatever has `world` and `command()`: a node, or a machine with its nodes."""
+
 import json
 import re
 
@@ -13,7 +14,7 @@ def check_refusal(result, expected):
     __tracebackhide__ = True
     assert result.status > 0, f"not refused: {result.text}"
     names, _, values = expected.partition(": ")
-    last_document = result.out[[0, *(start.start() for start in re.finditer(r"(?m)^\{", result.out))][-1]:]
+    last_document = result.out[[0, *(start.start() for start in re.finditer(r"(?m)^\{", result.out))][-1] :]
     error = json.JSONDecoder().raw_decode(last_document)[0]["error"]
     for name in names.split():
         assert {error["name"], *error["causes"]} & set(name.split("|")), f"refused, but not with {name}: {error}"

@@ -1,4 +1,5 @@
 """The nodes of one cluster. cluster[1] is the node with the id 1."""
+
 import re
 import shutil
 
@@ -11,13 +12,13 @@ from .timing import wait_until
 class Cluster:
     def __init__(self, world, size, config, http, places, first_id=1):
         self.world = world
-        self.nodes = [Node(world, number, place, http)
-                      for number, place in enumerate(places or [LOOPBACK] * size, first_id)]
+        self.nodes = [
+            Node(world, number, place, http) for number, place in enumerate(places or [LOOPBACK] * size, first_id)
+        ]
         secret = world.dir / "members-secret"
         if not secret.exists():
             world.file(secret.name, MEMBERS_SECRET)
-        raft = {"initial_cluster": ", ".join(f"{node.id}@{node.raft_address}" for node in self),
-                "secret_file": secret}
+        raft = {"initial_cluster": ", ".join(f"{node.id}@{node.raft_address}" for node in self), "secret_file": secret}
         for node in self:
             node.configure({"raft": raft})
             if world.power:  # the file has to survive a power cut
@@ -41,11 +42,18 @@ class Cluster:
 
     def leader(self):
         """Waits until a running node leads, and returns it."""
+
         def find_leader():
             views = {node: dict(node.sql("SHOW STATUS", timeout=10)) for node in self if node.awake}
             newest = max((int(view["Holdfast_term"]) for view in views.values()), default=0)
-            return next((node for node, view in views.items()
-                         if view["Holdfast_leads"] == "yes" and int(view["Holdfast_term"]) == newest), None)
+            return next(
+                (
+                    node
+                    for node, view in views.items()
+                    if view["Holdfast_leads"] == "yes" and int(view["Holdfast_term"]) == newest
+                ),
+                None,
+            )
 
         return wait_until(find_leader, 30, "a node leads")
 
@@ -124,6 +132,7 @@ class Cluster:
         if "acknowledge=off" not in keys:
             keys = [*keys, "acknowledge=on"]
         host, port = source.address.split(":")
-        self.holdfast("source", "set", f"host={host}", f"port={port}", f"user={user}", "password=-", *keys,
-                      input=PASSWORD)
+        self.holdfast(
+            "source", "set", f"host={host}", f"port={port}", f"user={user}", "password=-", *keys, input=PASSWORD
+        )
         self.holdfast("source", "start")

@@ -1,4 +1,5 @@
 """Damage to the files of a node, as a failing disk causes it."""
+
 import os
 
 BLOCK = 4096
@@ -30,7 +31,9 @@ def segments(node):
 def writes(segment):
     """The offsets at which the writes in a segment of the Raft log begin."""
     data, epoch = segment.read_bytes(), int(segment.name[4:], 16).to_bytes(8, "little")
-    return [at for at in range(BLOCK, len(data), BLOCK) if data[at:at + 4] == b"HFWR" and data[at + 12:at + 20] == epoch]
+    return [
+        at for at in range(BLOCK, len(data), BLOCK) if data[at : at + 4] == b"HFWR" and data[at + 12 : at + 20] == epoch
+    ]
 
 
 def damage_end_of_log(node, how):

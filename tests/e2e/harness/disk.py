@@ -1,4 +1,5 @@
 """Disks of a node that fill up, are slow, or hang."""
+
 import os
 import struct
 from pathlib import Path
@@ -18,13 +19,22 @@ class SickDisk:
     def __init__(self, world, node=None, with_guard=False):
         self.world, self.node = world, node or "every process"
         self.control = world.file(f"{node or 'every'}-disk", "\0" * 8)
-        env = {"LD_PRELOAD": str(built("tests/e2e/sick_disk.so")), "SICK_DISK": str(self.control),
-               "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+        env = {
+            "LD_PRELOAD": str(built("tests/e2e/sick_disk.so")),
+            "SICK_DISK": str(self.control),
+            "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0",
+        }
         if with_guard:
             node.gate_wrapper = ["env", *(f"{name}={value}" for name, value in env.items())]
         elif node:
-            node.wrapper = ["env", *(f"{name}={value}" for name, value in env.items() if name != "LD_PRELOAD"),
-                            "sh", "-c", 'LD_PRELOAD="$LD_PRELOAD $0" exec "$@"', env["LD_PRELOAD"]]  # keeps a barrier
+            node.wrapper = [
+                "env",
+                *(f"{name}={value}" for name, value in env.items() if name != "LD_PRELOAD"),
+                "sh",
+                "-c",
+                'LD_PRELOAD="$LD_PRELOAD $0" exec "$@"',
+                env["LD_PRELOAD"],
+            ]  # keeps a barrier
         else:
             world.env.update(env)
 
@@ -63,9 +73,14 @@ class SmallDisk:
         if world.run("unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", world.dir, check=False).status:
             pytest.skip("no right to mount a small disk")
         self.node = node
-        node.wrapper = ["unshare", "--mount", "sh", "-c",
-                        f'mkdir -p "$0" && mount -t tmpfs -o size={megabytes}m tmpfs "$0" && exec "$@"',
-                        node.dir / "data"]
+        node.wrapper = [
+            "unshare",
+            "--mount",
+            "sh",
+            "-c",
+            f'mkdir -p "$0" && mount -t tmpfs -o size={megabytes}m tmpfs "$0" && exec "$@"',
+            node.dir / "data",
+        ]
 
     @property
     def ballast(self):
@@ -80,8 +95,9 @@ class SmallDisk:
     def share(self):
         """Configures a node of another cluster on this disk. It does not run."""
         (self.ballast.parent / "neighbour").mkdir()
-        (self.node.dir / "neighbour.conf").write_text(f"[node]\nid = 1\ndata_dir = {self.node.dir}/data/neighbour\n"
-                                                      "[raft]\ninitial_cluster = 1@127.0.0.1:1\n")
+        (self.node.dir / "neighbour.conf").write_text(
+            f"[node]\nid = 1\ndata_dir = {self.node.dir}/data/neighbour\n[raft]\ninitial_cluster = 1@127.0.0.1:1\n"
+        )
 
     def empty(self):
         self.ballast.unlink()

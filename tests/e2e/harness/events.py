@@ -2,6 +2,7 @@
 
 Left out is what the source's flavour lacks, and what the replica's could not apply from that source directly either.
 """
+
 from .tiers import MYSQL_5_7, MYSQL_8_0
 
 ROWS = """
@@ -185,14 +186,31 @@ class Events:
 
     def run(self, parts):
         """With utf8, all flavours know the session's collation."""
-        self.world.run(self.source.bin / "mysql", "--no-defaults", "--default-character-set=utf8", "-u", "root",
-                       "-S", self.source.socket, input="".join(parts), quiet=True)
+        self.world.run(
+            self.source.bin / "mysql",
+            "--no-defaults",
+            "--default-character-set=utf8",
+            "-u",
+            "root",
+            "-S",
+            self.source.socket,
+            input="".join(parts),
+            quiet=True,
+        )
 
     def write_first_half(self):
         mariadb = self.source.is_mariadb
         loaded = self.world.file("load.txt", "1\tloaded\n2\tloaded too\n3\t\\N\n", 0o644)
-        self.run([ROWS, CREATE_AS_SELECT * (mariadb or self.both_mysql_8), ROWS_QUERY * (not mariadb),
-                  STATEMENTS.format(loaded=loaded), XA * self.same_kind, MIXED_ENGINES * mariadb])
+        self.run(
+            [
+                ROWS,
+                CREATE_AS_SELECT * (mariadb or self.both_mysql_8),
+                ROWS_QUERY * (not mariadb),
+                STATEMENTS.format(loaded=loaded),
+                XA * self.same_kind,
+                MIXED_ENGINES * mariadb,
+            ]
+        )
 
     def write_second_half(self):
         """All that is large, or that only one flavour has."""

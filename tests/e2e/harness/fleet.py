@@ -1,4 +1,5 @@
 """Three "machines" with many clusters, made by `holdfast init` and `join`, and their sources."""
+
 import contextlib
 
 from .ledger import Ledger, Load

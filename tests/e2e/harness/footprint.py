@@ -1,4 +1,5 @@
 """The memory, disk space and processor time that a node takes."""
+
 import os
 import re
 from pathlib import Path
@@ -8,7 +9,7 @@ def read_unless_ended(path):
     """Reads a file in /proc. Returns an empty string if its thread or process has ended."""
     try:
         return path.read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
 
 
@@ -16,7 +17,7 @@ def family(pid):
     """The process and all its descendants."""
     try:
         tasks = list(Path(f"/proc/{pid}/task").iterdir())
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         tasks = []
     children = [int(child) for task in tasks for child in read_unless_ended(task / "children").split()]
     return [pid] + [member for child in children for member in family(child)]
@@ -48,8 +49,12 @@ def processor_seconds(pid):
 
 
 def disk_beside_binlog(data_dir):
-    return sum(os.stat(Path(folder, name)).st_blocks * 512 for folder, _, names in os.walk(data_dir)
-               for name in names if "binlog" not in Path(folder).relative_to(data_dir).parts[:1])
+    return sum(
+        os.stat(Path(folder, name)).st_blocks * 512
+        for folder, _, names in os.walk(data_dir)
+        for name in names
+        if "binlog" not in Path(folder).relative_to(data_dir).parts[:1]
+    )
 
 
 def write_binlog(source, megabytes):
@@ -58,6 +63,8 @@ def write_binlog(source, megabytes):
     left, size = megabytes * 10**6, 4000
     while left > 0:
         rows = min(size, left) // 4000 + 1
-        source.sql("INSERT INTO bulk.t SELECT CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000), RANDOM_BYTES(1000), "
-                   f"RANDOM_BYTES(1000)) FROM bulk.seq_1_to_{rows}; TRUNCATE bulk.t")
+        source.sql(
+            "INSERT INTO bulk.t SELECT CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000), RANDOM_BYTES(1000), "
+            f"RANDOM_BYTES(1000)) FROM bulk.seq_1_to_{rows}; TRUNCATE bulk.t"
+        )
         left, size = left - rows * 4000, size * 2 if size < 8 * 10**6 else 4000

@@ -1,4 +1,5 @@
 """HAProxy with the file of `holdfast generate haproxy`. Only its own addresses, paths and user are replaced."""
+
 import csv
 import re
 import socket
@@ -41,11 +42,14 @@ class Haproxy:
         ports = {"8300": world.port(), "8301": world.port()}
         self.names = {
             "127.0.0.1:3306\n": f"{self.writers.bind}\n",
-            "127.0.0.1:3308\n": f"{self.readers.bind}\n", "holdfast-3306-": f"holdfast-{ports['8300']}-",
+            "127.0.0.1:3308\n": f"{self.readers.bind}\n",
+            "holdfast-3306-": f"holdfast-{ports['8300']}-",
             **{f"{before}{port}": f"{before}{ports[port]}" for before in ("port ", "127.0.0.1:") for port in ports},
-            "/var/lib/haproxy/admin.sock": self.socket, "user haproxy": "",
+            "/var/lib/haproxy/admin.sock": self.socket,
+            "user haproxy": "",
             "level admin": "level admin expose-fd listeners",  # under systemd, a reload hands the sockets over, too
-            "group haproxy": ""}
+            "group haproxy": "",
+        }
         self.generate()
         if place is not LOOPBACK:
             # A client on a Unix socket sends its password in clear. MySQL refuses that over TCP, unless it is cached.
@@ -55,16 +59,26 @@ class Haproxy:
         wait_for(self.writers.reaches, topology.source.port)
 
     def generate(self):
-        self.config = self.world.file("haproxy.cfg", self.adapt(
-            self.topology.cluster.holdfast("generate", "haproxy", quiet=True).out))
+        self.config = self.world.file(
+            "haproxy.cfg", self.adapt(self.topology.cluster.holdfast("generate", "haproxy", quiet=True).out)
+        )
 
     def adapt(self, text):
         return re.sub("|".join(map(re.escape, self.names)), lambda found: str(self.names[found[0]]), text)
 
     def start(self, *options):
         self.world.note("HAProxy starts")
-        self.process = self.world.start(*self.place.enter, need("haproxy") / "bin/haproxy", "-db", "-n", "200",
-                                        "-f", self.config, *options, log="haproxy.log")
+        self.process = self.world.start(
+            *self.place.enter,
+            need("haproxy") / "bin/haproxy",
+            "-db",
+            "-n",
+            "200",
+            "-f",
+            self.config,
+            *options,
+            log="haproxy.log",
+        )
         wait_until(lambda: self.up("nodes") is not None, 10, "HAProxy runs")
 
     def reload(self):
@@ -81,8 +95,11 @@ class Haproxy:
 
     def up(self, proxy):
         """The names of the servers that this part of the configuration uses now."""
-        return [row["svname"] for row in csv.DictReader(self.command("show stat -1 4 -1"))
-                if row["# pxname"] == proxy and row["status"].startswith("UP") and row["svname"] != "nowhere"]
+        return [
+            row["svname"]
+            for row in csv.DictReader(self.command("show stat -1 4 -1"))
+            if row["# pxname"] == proxy and row["status"].startswith("UP") and row["svname"] != "nowhere"
+        ]
 
 
 class Clients:

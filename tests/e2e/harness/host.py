@@ -2,6 +2,7 @@
 
 `holdfast init` and `holdfast join` start detached processes. They end with the test.
 """
+
 import contextlib
 import fcntl
 import os
@@ -34,8 +35,16 @@ class Host(Cli):
 
     def use_small_disk(self, megabytes):
         """Puts a tmpfs at `dir`, in a mount namespace. The test itself finds it at `files`. Call it before init."""
-        self.mounts = Process(["unshare", "--mount", "sh", "-ec", f'mount -t tmpfs -o size={megabytes}m tmpfs "$0"; '
-                               "echo mounted; exec sleep infinity", self.dir])
+        self.mounts = Process(
+            [
+                "unshare",
+                "--mount",
+                "sh",
+                "-ec",
+                f'mount -t tmpfs -o size={megabytes}m tmpfs "$0"; echo mounted; exec sleep infinity',
+                self.dir,
+            ]
+        )
         if not self.mounts.popen.stdout.readline():
             pytest.skip("no right to mount a small disk")
         self.enter = ["nsenter", f"--mount=/proc/{self.mounts.pid}/ns/mnt"]
@@ -52,16 +61,18 @@ class Host(Cli):
 
     def join(self, invitation, *words):
         """`invitation` is the JSON of `init` or of `token create`."""
-        return self.json("join", invitation["join_address"], invitation["token"], "--address", self.address, *words,
-                         quiet=False)
+        return self.json(
+            "join", invitation["join_address"], invitation["token"], "--address", self.address, *words, quiet=False
+        )
 
     # ---- processes
 
     def pid(self, name):
         """The process of the node of a cluster, or of "watch". None: it does not run."""
         with contextlib.suppress(FileNotFoundError), open(self.files / name / "pid") as file:
-            kind, *_, pid = struct.unpack(FLOCK, fcntl.fcntl(file, fcntl.F_GETLK,
-                                                             struct.pack(FLOCK, fcntl.F_WRLCK, 0, 0, 0, 0)))
+            kind, *_, pid = struct.unpack(
+                FLOCK, fcntl.fcntl(file, fcntl.F_GETLK, struct.pack(FLOCK, fcntl.F_WRLCK, 0, 0, 0, 0))
+            )
             return None if kind == fcntl.F_UNLCK else pid
         return None
 
@@ -94,8 +105,11 @@ class Host(Cli):
         return (self.files / name / "log").read_text(errors="replace")
 
     def faults(self):
-        return [f"{log} reported: {line}" for log in self.files.glob("*/log")
-                for line in FAULT.findall(log.read_text(errors="replace"))]
+        return [
+            f"{log} reported: {line}"
+            for log in self.files.glob("*/log")
+            for line in FAULT.findall(log.read_text(errors="replace"))
+        ]
 
     def close(self):
         if names := [path.parent.name for path in self.files.glob("*/pid")]:

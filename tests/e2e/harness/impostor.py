@@ -1,11 +1,17 @@
 """A program on a server's port that asks each client for its password in clear text, and keeps what it gets."""
+
 import contextlib
 import socket
 import ssl
 import struct
 
-GREETING = (b"\x0a8.0.40\0\1\0\0\0" + b"a" * 8 + struct.pack("<xHBHHB10x", 0x8A01, 45, 2, 8, 21) + b"a" * 12
-            + b"\0caching_sha2_password\0")
+GREETING = (
+    b"\x0a8.0.40\0\1\0\0\0"
+    + b"a" * 8
+    + struct.pack("<xHBHHB10x", 0x8A01, 45, 2, 8, 21)
+    + b"a" * 12
+    + b"\0caching_sha2_password\0"
+)
 
 
 def receive(connection, size=None):

@@ -1,4 +1,5 @@
 """A managed topology with the history of a large, old installation, and the time that its leader's loop takes."""
+
 import time
 from pathlib import Path
 
@@ -7,8 +8,12 @@ from .timing import now
 from .topology import Topology
 
 # Thirty replicas would exceed the kernel's aio-max-nr, and take the disk from the source.
-THRIFTY = ["--innodb-use-native-aio=OFF", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0",
-           "--replica-parallel-workers=1"]
+THRIFTY = [
+    "--innodb-use-native-aio=OFF",
+    "--sync-binlog=0",
+    "--innodb-flush-log-at-trx-commit=0",
+    "--replica-parallel-workers=1",
+]
 
 
 class LargeShop(Topology):

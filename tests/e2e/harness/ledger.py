@@ -3,6 +3,7 @@
 Each try inserts a row with a new id into hf_load.commits. No id is used twice in a test. Otherwise a later
 load could write a lost row again, and hide the loss.
 """
+
 import itertools
 import re
 import threading
@@ -27,8 +28,10 @@ class Ledger:
 
     def prepare(self, server):
         """Makes the table and the account `app`. Call it once, for the first source."""
-        server.sql("CREATE DATABASE hf_load; CREATE TABLE hf_load.commits (id BIGINT NOT NULL PRIMARY KEY, "
-                   "client INT NOT NULL, filler VARCHAR(2000) NOT NULL) ENGINE=InnoDB")
+        server.sql(
+            "CREATE DATABASE hf_load; CREATE TABLE hf_load.commits (id BIGINT NOT NULL PRIMARY KEY, "
+            "client INT NOT NULL, filler VARCHAR(2000) NOT NULL) ENGINE=InnoDB"
+        )
         server.add_user("app", "ALL ON hf_load.*")
 
     def commits(self, since=0):
@@ -39,8 +42,11 @@ class Ledger:
         """Waits for that many commits that begin from now on."""
         __tracebackhide__ = True
         began = now()
-        wait_until(lambda: sum(t.began > began for t in self.commits(began)) >= count, seconds,
-                   f"clients make {count} more commits")
+        wait_until(
+            lambda: sum(t.began > began for t in self.commits(began)) >= count,
+            seconds,
+            f"clients make {count} more commits",
+        )
 
     def longest_pause(self, since=0):
         """The longest time between two commits of one client. Call wait_commits before, so that it is over."""
@@ -80,8 +86,11 @@ class Ledger:
         for commit in self.commits(since):
             first_end.setdefault(commit.target, commit.ended)
             last_begin[commit.target] = max(commit.began, last_begin.get(commit.target, 0))
-        return [(a, b) for a, b in itertools.combinations(first_end, 2)
-                if first_end[a] < last_begin[b] and first_end[b] < last_begin[a]]
+        return [
+            (a, b)
+            for a, b in itertools.combinations(first_end, 2)
+            if first_end[a] < last_begin[b] and first_end[b] < last_begin[a]
+        ]
 
     def turns(self, since=0):
         """The servers that took commits, in the order of their turns. A commit that was under way does not count."""
@@ -100,8 +109,15 @@ def ids_in_files(node, server):
     """The clients' rows in a node's files, as the server's own mysqlbinlog reads them."""
     ids = set()
     for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*"):
-        text = node.world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", file,
-                              quiet=True, check=False).out
+        text = node.world.run(
+            server.bin / "mysqlbinlog",
+            "--no-defaults",
+            "-v",
+            "--base64-output=DECODE-ROWS",
+            file,
+            quiet=True,
+            check=False,
+        ).out
         ids.update(map(int, re.findall(r"^###   @1=(\d{9,})", text, re.M)))
     return ids
 
@@ -113,21 +129,25 @@ class Load:
         self.ledger, self.targets, self.pause, self.timeout = ledger, targets, pause, timeout
         self.stopping = threading.Event()
         self.sessions = {}
-        self.threads = [threading.Thread(target=self.run_client, args=[next(ledger.clients)], daemon=True)
-                        for _ in range(clients)]
+        self.threads = [
+            threading.Thread(target=self.run_client, args=[next(ledger.clients)], daemon=True) for _ in range(clients)
+        ]
         for thread in self.threads:
             thread.start()
 
     def run_client(self, client):
         for target in itertools.cycle(self.targets):
-            where = {"host": "127.0.0.1", "port": target} if isinstance(target, int) else {
-                "unix_socket": str(target.socket)}
+            where = (
+                {"host": "127.0.0.1", "port": target}
+                if isinstance(target, int)
+                else {"unix_socket": str(target.socket)}
+            )
             try:
                 with Session(user="app", password=PASSWORD, timeout=self.timeout, **where) as session:
                     self.sessions[client] = session
                     while not self.stopping.wait(self.pause) and not getattr(target, "unrouted", None):
                         self.commit(session, client, target)
-            except (SqlError, OSError):
+            except SqlError, OSError:
                 pass
             if self.stopping.wait(0.02):
                 return

@@ -3,6 +3,7 @@
 Nothing that happens there reaches this machine. Changes to its files stay in memory, it has a network of its own,
 and it cannot write to /sys or /proc/sys. Of this machine's units it starts only the journal and tmpfiles.
 """
+
 import os
 import shutil
 import subprocess
@@ -67,8 +68,15 @@ class Machine:
         # containerd gives each sandbox CAP_MKNOD, and fails without it.
         self.enter_root = ENTER_ROOT.replace("-mknod,", "") if runs_containers else ENTER_ROOT
         self.cgroup = self.make_cgroup()
-        holder = world.start("unshare", "--mount", "--net", "sh", "-c", "ip link set lo up; echo; exec sleep infinity",
-                             log=subprocess.PIPE)
+        holder = world.start(
+            "unshare",
+            "--mount",
+            "--net",
+            "sh",
+            "-c",
+            "ip link set lo up; echo; exec sleep infinity",
+            log=subprocess.PIPE,
+        )
         holder.popen.stdout.readline()
         self.mounts = ("nsenter", f"--mount=/proc/{holder.pid}/ns/mnt")
         self.place = Place("127.0.0.1", ("nsenter", f"--net=/proc/{holder.pid}/ns/net"))  # for servers beside it
@@ -96,8 +104,23 @@ class Machine:
         return cgroup
 
     def in_new_namespaces(self, *command):
-        return [*self.mounts, "unshare", "--mount", "--pid", "--uts", "--ipc", "--cgroup", "--kill-child",
-                "sh", "-ec", self.enter_root, "-", self.dir, PATH, *command]
+        return [
+            *self.mounts,
+            "unshare",
+            "--mount",
+            "--pid",
+            "--uts",
+            "--ipc",
+            "--cgroup",
+            "--kill-child",
+            "sh",
+            "-ec",
+            self.enter_root,
+            "-",
+            self.dir,
+            PATH,
+            *command,
+        ]
 
     # ---- while it is off
 
@@ -115,8 +138,16 @@ class Machine:
         (self.root / "etc/apt/apt.conf.d/docker-clean").unlink(missing_ok=True)
         self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
         proxies = [f"{name}={value}" for name, value in os.environ.items() if name.lower().endswith("_proxy")]
-        install = self.in_new_namespaces(*proxies, "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "-y",
-                                         "--no-install-recommends", "--reinstall", *package.split())
+        install = self.in_new_namespaces(
+            *proxies,
+            "DEBIAN_FRONTEND=noninteractive",
+            "apt-get",
+            "install",
+            "-y",
+            "--no-install-recommends",
+            "--reinstall",
+            *package.split(),
+        )
         done = self.world.run(*install, "--download-only", check=False, quiet=True, timeout=300)
         if done.status:
             pytest.skip(f"{package} cannot be downloaded: {done.err.strip()[-200:]}")
@@ -127,17 +158,32 @@ class Machine:
     def make_package(self, version="0"):
         """Makes /root/holdfast_VERSION_all.deb: a package of the programs that were built."""
         tree = self.dir.with_name(f"{self.name}-package-{version}")
-        for name in ("usr/bin/holdfast", "usr/sbin/holdfastd", "usr/sbin/holdfast-watch",
-                     "usr/lib/holdfast/holdfast_barrier_mariadb.so", "usr/lib/holdfast/holdfast_barrier_mysql.so"):
+        for name in (
+            "usr/bin/holdfast",
+            "usr/sbin/holdfastd",
+            "usr/sbin/holdfast-watch",
+            "usr/lib/holdfast/holdfast_barrier_mariadb.so",
+            "usr/lib/holdfast/holdfast_barrier_mysql.so",
+        ):
             (tree / name).parent.mkdir(parents=True, exist_ok=True)
             (tree / name).symlink_to(built(Path(name).name))
-        self.world.run(SOURCES / "packaging/package", "deb", tree, version, "all", self.root / "root",
-                       env={"DPKG_DEB_COMPRESSOR_TYPE": "none"}, quiet=True)
+        self.world.run(
+            SOURCES / "packaging/package",
+            "deb",
+            tree,
+            version,
+            "all",
+            self.root / "root",
+            env={"DPKG_DEB_COMPRESSOR_TYPE": "none"},
+            quiet=True,
+        )
         shutil.rmtree(tree)
         if b"__asan_init" in built("holdfastd").read_bytes():  # the sanitizers need more than the units allow
             for unit in ("holdfast", "holdfast@", "holdfast-"):  # the last is a prefix, also of generated units
-                self.write(f"/etc/systemd/system/{unit}.service.d/sanitizers.conf",
-                           "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n")
+                self.write(
+                    f"/etc/systemd/system/{unit}.service.d/sanitizers.conf",
+                    "[Service]\nSystemCallFilter=\nMemoryDenyWriteExecute=no\n",
+                )
 
     def install_holdfast(self):
         self.make_package()
@@ -150,8 +196,15 @@ class Machine:
         self.world.note(f"{self.name} boots")
         cgroup = self.cgroup / f"boot-{len(self.world.processes)}"
         cgroup.mkdir()
-        self.init = self.world.start(*self.place.enter, "sh", "-ec", f'echo $$ >{cgroup}/cgroup.procs; exec "$@"', "-",
-                                     *self.in_new_namespaces("/lib/systemd/systemd"), log=f"{self.name}.log")
+        self.init = self.world.start(
+            *self.place.enter,
+            "sh",
+            "-ec",
+            f'echo $$ >{cgroup}/cgroup.procs; exec "$@"',
+            "-",
+            *self.in_new_namespaces("/lib/systemd/systemd"),
+            log=f"{self.name}.log",
+        )
         self.first = wait_until(self.find_systemd, 30)
         self.enter = ("nsenter", f"--target={self.first}", "--all", "env", PATH)
         wait_until(lambda: self.run("systemctl", "show", "-P", "Version", quiet=True), 30)

@@ -4,6 +4,7 @@ Creating 50,000 tables takes many minutes. So each data directory is made once, 
 template in the cache of servers/fetch, as tables-N-COLUMNS-PER_SCHEMA. It may be deleted at any time. The copies are
 sparse: a table takes about 40 kB on each server.
 """
+
 import fcntl
 import shutil
 
@@ -29,9 +30,19 @@ def use_many_tables(world, tables, columns=12, per_schema=25):
 
 
 def make_template(world, names, columns, kept):
-    server = Server(world, "template", world.flavour, options=[
-        "--innodb-flush-method=nosync", "--loose-debug-no-sync", "--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=0",
-        "--innodb-buffer-pool-size=512M", "--innodb-strict-mode=0"])
+    server = Server(
+        world,
+        "template",
+        world.flavour,
+        options=[
+            "--innodb-flush-method=nosync",
+            "--loose-debug-no-sync",
+            "--innodb-flush-log-at-trx-commit=0",
+            "--innodb-doublewrite=0",
+            "--innodb-buffer-pool-size=512M",
+            "--innodb-strict-mode=0",
+        ],
+    )
     server.start()
     body = "".join(f", attribute_{n:03} {TYPES[n % len(TYPES)]}" for n in range(1, columns))
     with server.connect() as session:

@@ -1,4 +1,5 @@
 """Two name servers for the database servers. Only the calling test and its processes use them."""
+
 import contextlib
 import ctypes
 import socket
@@ -18,7 +19,10 @@ class NameServers:
         self.world, self.network, self.hosts, self.silent = world, world.network(), {}, 0
         if ctypes.CDLL(None).unshare(CLONE_NEWNS) or world.run("mount", "--make-rslave", "/", check=False).status:
             pytest.skip("mount namespaces cannot be made here")
-        for name, text in ("resolv.conf", "".join(f"nameserver {a}\n" for a in ADDRESSES)), ("nsswitch.conf", "hosts: files dns\n"):
+        for name, text in (
+            ("resolv.conf", "".join(f"nameserver {a}\n" for a in ADDRESSES)),
+            ("nsswitch.conf", "hosts: files dns\n"),
+        ):
             world.run("mount", "--bind", world.file(name, text, 0o644), f"/etc/{name}")
             world.cleanup.callback(world.run, "umount", "--lazy", f"/etc/{name}")
         router = self.network.router
@@ -51,8 +55,17 @@ class NameServers:
     def answer(self, query):
         at, labels = 12, []
         while query[at]:
-            labels.append(query[at + 1:at + 1 + query[at]].decode())
+            labels.append(query[at + 1 : at + 1 + query[at]].decode())
             at += 1 + query[at]
         host = self.hosts.get(".".join(labels))
-        record = struct.pack(">HHHIH4s", 0xC00C, TYPE_A, 1, 0, 4, socket.inet_aton(host)) if host and query[at + 2] == TYPE_A else b""
-        return query[:2] + struct.pack(">5H", 0x8180 | (0 if host else NO_SUCH_NAME), 1, bool(record), 0, 0) + query[12:at + 5] + record
+        record = (
+            struct.pack(">HHHIH4s", 0xC00C, TYPE_A, 1, 0, 4, socket.inet_aton(host))
+            if host and query[at + 2] == TYPE_A
+            else b""
+        )
+        return (
+            query[:2]
+            + struct.pack(">5H", 0x8180 | (0 if host else NO_SUCH_NAME), 1, bool(record), 0, 0)
+            + query[12 : at + 5]
+            + record
+        )

@@ -2,6 +2,7 @@
 
 The test itself stays outside. It reaches servers and nodes through their Unix sockets.
 """
+
 import contextlib
 import ctypes
 import os
@@ -22,6 +23,7 @@ class Place(namedtuple("Place", "host enter")):
 
     def call(self, function):
         """Calls the function in a thread that is in this place. A socket that it opens stays there."""
+
         def inside():
             with open(self.enter[1].removeprefix("--net=")) as namespace:
                 assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
@@ -105,9 +107,15 @@ class Network:
         return pids
 
     def long_line(self, distance, link, pid, enter):
-        line = self.world.start(built("tests/e2e/delay_line"), int(distance * 500_000),
-                                f"/proc/{self.router_pid}/ns/net", link, f"/proc/{pid}/ns/net", "eth0",
-                                log=subprocess.PIPE)
+        line = self.world.start(
+            built("tests/e2e/delay_line"),
+            int(distance * 500_000),
+            f"/proc/{self.router_pid}/ns/net",
+            link,
+            f"/proc/{pid}/ns/net",
+            "eth0",
+            log=subprocess.PIPE,
+        )
         if line.popen.stdout.readline().strip() or not line.running:
             pytest.skip("tun devices cannot be made here")
         self.ip(self.router, f"link set {link} txqueuelen 30000")
@@ -121,9 +129,26 @@ class Network:
     def narrow(self, place, megabits):
         """Limits the rate at which a place receives."""
         link = f"to{place.host.split('.')[2]}"
-        if not shutil.which("tc") or self.world.run(
-                *self.router, "tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", f"{megabits}mbit",
-                "burst", "32k", "latency", "100ms", check=False).status:
+        if (
+            not shutil.which("tc")
+            or self.world.run(
+                *self.router,
+                "tc",
+                "qdisc",
+                "add",
+                "dev",
+                link,
+                "root",
+                "tbf",
+                "rate",
+                f"{megabits}mbit",
+                "burst",
+                "32k",
+                "latency",
+                "100ms",
+                check=False,
+            ).status
+        ):
             pytest.skip("the rate of a line cannot be limited here")
 
     def widen(self, place):
@@ -158,10 +183,17 @@ class Network:
     def lose_large_packets(self, sender, *receivers):
         """The path has an MTU of 1400 bytes, and the sender is not told."""
         self.world.note(f"large packets from {sender} are dropped on their way to", *receivers)
-        self.ip(self.router, *(f"route replace {receiver.host} dev to{receiver.host.split('.')[2]} mtu lock 1400 table 14"
-                               for receiver in receivers))
-        self.add_rules(f"to {sender.host} ipproto icmp blackhole",
-                       *(f"from {sender.host} to {receiver.host} table 14" for receiver in receivers))
+        self.ip(
+            self.router,
+            *(
+                f"route replace {receiver.host} dev to{receiver.host.split('.')[2]} mtu lock 1400 table 14"
+                for receiver in receivers
+            ),
+        )
+        self.add_rules(
+            f"to {sender.host} ipproto icmp blackhole",
+            *(f"from {sender.host} to {receiver.host} table 14" for receiver in receivers),
+        )
 
     def heal(self):
         self.world.note("the network is whole again")

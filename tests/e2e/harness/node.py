@@ -1,4 +1,5 @@
 """One holdfastd, and the ways to ask it: the command line tool, SQL and HTTP."""
+
 import functools
 import hashlib
 import http.client
@@ -34,9 +35,13 @@ def without_key_derivation():
     """A command that starts a node with preload/known_key.c."""
     salt, rounds = "holdfast members", 200000
     key = hashlib.pbkdf2_hmac("sha256", MEMBERS_SECRET.encode(), f"{salt}\0".encode(), rounds)
-    return ["env", f"LD_PRELOAD={BUILD}/tests/e2e/known_key.so", f"KNOWN_KEY={key.hex()}",
-            f"KNOWN_ARGUMENTS=1 {rounds} {len(key)} {len(salt) + 1} {salt} {MEMBERS_SECRET}",
-            f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+    return [
+        "env",
+        f"LD_PRELOAD={BUILD}/tests/e2e/known_key.so",
+        f"KNOWN_KEY={key.hex()}",
+        f"KNOWN_ARGUMENTS=1 {rounds} {len(key)} {len(salt) + 1} {salt} {MEMBERS_SECRET}",
+        f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0",
+    ]
 
 
 class Node(Cli, SqlEndpoint):
@@ -82,11 +87,21 @@ class Node(Cli, SqlEndpoint):
             (self.dir / "data").mkdir(0o700)
             self.world.file(f"{self.dir.name}/data/rsa-key.pem", shared_rsa_key())
         path = self.dir / "holdfast.conf"
-        path.write_text("".join(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
-                                for section, keys in self.config.items()))
+        path.write_text(
+            "".join(
+                f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items())
+                for section, keys in self.config.items()
+            )
+        )
         is_plain = self.program == "holdfastd" and not self.wrapper and "LD_PRELOAD" not in self.world.env
-        self.process = self.world.start(*self.place.enter, *(without_key_derivation() if is_plain else self.wrapper),
-                                        built(self.program), "--config", path, log=self.log)
+        self.process = self.world.start(
+            *self.place.enter,
+            *(without_key_derivation() if is_plain else self.wrapper),
+            built(self.program),
+            "--config",
+            path,
+            log=self.log,
+        )
         self.should_run = True
         if wait:
             self.wait_up()
@@ -160,8 +175,7 @@ class Node(Cli, SqlEndpoint):
 
     def variables(self):
         """SHOW CLUSTER STATUS, with names such as "leader_id". The leader answers, if there is one."""
-        return {name.removeprefix("Holdfast_"): value
-                for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
+        return {name.removeprefix("Holdfast_"): value for name, value in self.sql("SHOW CLUSTER STATUS", timeout=10)}
 
     def gtids(self, source):
         """The GTIDs that the node has, in the form of source.gtids()."""
@@ -192,6 +206,7 @@ class Node(Cli, SqlEndpoint):
 
     def wait_files_equal(self, source, seconds=60, first=""):
         """Waits until the node has exactly the source's files, from the one with the name `first` on."""
+
         def files_equal():
             theirs, ours = [file for file in source.binlogs() if file.name >= first], self.binlogs()
             assert [file.name for file in ours] == [file.name for file in theirs]

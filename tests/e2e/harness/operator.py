@@ -1,4 +1,5 @@
 """Protected mode with a simulated operator, who knows only what `holdfast status` and the commands print."""
+
 import collections
 import contextlib
 import itertools
@@ -47,11 +48,14 @@ class Operator:
     def read_status(self):
         """Moves to the next node if this one does not answer, or has no leader."""
         try:
-            status = json.loads(self.world.run(*self.nodes[0].command("--format", "json", "status"),
-                                               check=False, quiet=True, timeout=limit(2)).out)
+            status = json.loads(
+                self.world.run(
+                    *self.nodes[0].command("--format", "json", "status"), check=False, quiet=True, timeout=limit(2)
+                ).out
+            )
             if status.get("leader_id") and status["problems"] is not None and status["servers"]:
                 return status
-        except (subprocess.TimeoutExpired, ValueError):
+        except subprocess.TimeoutExpired, ValueError:
             pass
         self.nodes.append(self.nodes.pop(0))
         return None
@@ -62,9 +66,13 @@ class Operator:
 
     def attend(self, problems):
         """Leaves out last resorts ("Only if its disk is lost"), and commands with a placeholder other than USER."""
-        advice = {problem["command"]: problem for problem in problems
-                  if (problem["command"] or "").startswith("holdfast ") and "Only if" not in problem["action"]
-                  and "HOST" not in problem["command"]}
+        advice = {
+            problem["command"]: problem
+            for problem in problems
+            if (problem["command"] or "").startswith("holdfast ")
+            and "Only if" not in problem["action"]
+            and "HOST" not in problem["command"]
+        }
         self.waiting = {command: self.waiting.get(command, now()) for command in advice}
         command = min(self.waiting, key=self.waiting.get, default=None)
         if command and now() > self.waiting[command] + PATIENCE:
@@ -81,8 +89,9 @@ class Operator:
         elif "give --assume never-released" in refusal and "--assume" not in words:
             self.obey([*words, "--assume", "never-released"], problems)  # this operator never ends a commit's wait
         elif "give --accept-data-loss" in refusal and "--accept-data-loss" not in words:
-            assert words[0] != "failover" or any(problem["kind"] == "loss_window" for problem in problems), \
+            assert words[0] != "failover" or any(problem["kind"] == "loss_window" for problem in problems), (
                 f"a failover is refused although no loss window is reported: {refusal}"
+            )
             self.obey([*words, "--accept-data-loss", "the command asks for it"], problems)
         elif words[0] == "replica" and "SIGKILL" in refusal:
             self.world.note(f"the operator sends SIGKILL to {self.servers[words[2]]}")
@@ -94,8 +103,10 @@ class Operator:
         """Returns the output if the command has failed, and otherwise ""."""
         self.world.note(f"the operator runs on {self.nodes[0]}: holdfast", *words)
         self.process = process = self.world.start(
-            *self.nodes[0].command(*words), log=f"operator{next(self.numbers)}.log",
-            env=self.failover_env if words[0] == "failover" else None)
+            *self.nodes[0].command(*words),
+            log=f"operator{next(self.numbers)}.log",
+            env=self.failover_env if words[0] == "failover" else None,
+        )
         while process.running:
             if self.world.closing.wait(0.05):
                 return ""
@@ -106,8 +117,10 @@ class Operator:
         return " ".join(process.output.split()) if process.wait() > 0 else ""
 
     def summary(self):
-        return ", ".join(f"{name}: {self.counts[name, True]} ok and {self.counts[name, False]} failed"
-                         for name in sorted({name for name, _ in self.counts}))
+        return ", ".join(
+            f"{name}: {self.counts[name, True]} ok and {self.counts[name, False]} failed"
+            for name in sorted({name for name, _ in self.counts})
+        )
 
 
 class Attended(Supervised):

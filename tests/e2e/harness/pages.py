@@ -3,6 +3,7 @@
 A test takes commands from a page with printed() or printed_line(). test_docs.py finds these calls, and fails for
 each command that none of them takes. So their arguments have to be literal strings.
 """
+
 import contextlib
 import os
 import pty
@@ -17,8 +18,10 @@ from .server import PASSWORD
 Command = namedtuple("Command", "prompt line")  # the prompt is "", "$", or such as "node1#" and "mysql>"
 
 # In a code block without prompts, a line is a command if it begins with one of these.
-PROGRAMS = (r"holdfastd?|tools/\S+|\.\./configure|make|mkdir|apt-get|systemctl|journalctl|install|\(umask|echo|cat|curl|"
-            r"for|kill|rm|zstd|mysql\w*|mariadb[\w-]*|ALTER|CHANGE|CREATE|DROP|GRANT|SELECT|SET|SHOW|START|STOP")
+PROGRAMS = (
+    r"holdfastd?|tools/\S+|\.\./configure|make|mkdir|apt-get|systemctl|journalctl|install|\(umask|echo|cat|curl|"
+    r"for|kill|rm|zstd|mysql\w*|mariadb[\w-]*|ALTER|CHANGE|CREATE|DROP|GRANT|SELECT|SET|SHOW|START|STOP"
+)
 ANSWERS = {r"(?i)password[^\n]*: \Z": PASSWORD, r"\[y/N\] \Z": "y", r"Type yes to continue: \Z": "yes"}
 
 
@@ -36,9 +39,13 @@ def commands_in(text):
     for block in re.findall(r"(?<=\n\n)(?: {4}.*\n)+", text):
         block = re.sub(r" *\\\n *", " ", textwrap.dedent(block))
         found = re.findall(r"(?m)^(\$|\w+[#>]) +(.*)", block) or re.findall(
-            rf"(?m)^()(for (?s:.*?)^done|(?:{PROGRAMS})(?: .*)?)$", block)
-        commands += [Command(prompt, re.sub(r"  +(#|--) .*", "", line)) for prompt, line in found
-                     if not re.search(r" \[(--|[A-Z])", line)]
+            rf"(?m)^()(for (?s:.*?)^done|(?:{PROGRAMS})(?: .*)?)$", block
+        )
+        commands += [
+            Command(prompt, re.sub(r"  +(#|--) .*", "", line))
+            for prompt, line in found
+            if not re.search(r" \[(--|[A-Z])", line)
+        ]
     return commands
 
 
@@ -73,8 +80,9 @@ def printed_file(page, first_line, heading="# "):
 def substitute(line, values):
     """Replaces whole words, the longest first. A server or a node stands for its address."""
     names = "|".join(map(re.escape, sorted(values, key=len, reverse=True))) or "^\n"
-    return re.sub(rf"(?<![\w-])({names})(?![\w-])",
-                  lambda name: str(getattr(values[name[0]], "address", values[name[0]])), line)
+    return re.sub(
+        rf"(?<![\w-])({names})(?![\w-])", lambda name: str(getattr(values[name[0]], "address", values[name[0]])), line
+    )
 
 
 def type_at_terminal(world, *argv, line):
@@ -118,10 +126,17 @@ class Reader:
 
     def type(self, line, values):
         __tracebackhide__ = True
-        logins = {f"-h {name}": f"--no-defaults -u root -S {values[name].socket}" for name in re.findall(r"-h (db\d)", line)}
+        logins = {
+            f"-h {name}": f"--no-defaults -u root -S {values[name].socket}" for name in re.findall(r"-h (db\d)", line)
+        }
         line = substitute(line, {**values, **logins})
         self.world.note("$", line)
-        status, screen = type_at_terminal(self.world, "bash", "-o", "pipefail", line=(
-            f'cd {self.world.dir}; holdfast() {{ {shlex.join(map(str, self.node.command()))} "$@"; }}; {line}'))
+        status, screen = type_at_terminal(
+            self.world,
+            "bash",
+            "-o",
+            "pipefail",
+            line=(f'cd {self.world.dir}; holdfast() {{ {shlex.join(map(str, self.node.command()))} "$@"; }}; {line}'),
+        )
         assert status == 0, f"{line} ended with status {status}:\n{screen}"
         return screen

@@ -2,14 +2,17 @@
 
 Pair(world) has the source and the node. follow() and add_replica() add the rest; start() does both.
 """
+
 import re
 import shutil
 
 from .timing import wait_for
 
 OLD_TABLE = "CREATE DATABASE hf_old; CREATE TABLE hf_old.t (id INT NOT NULL PRIMARY KEY)"
-HISTORY = (f"{OLD_TABLE}; INSERT INTO hf_old.t VALUES (1), (2); FLUSH LOGS; FLUSH LOGS; "
-           "INSERT INTO hf_old.t VALUES (3); FLUSH LOGS")
+HISTORY = (
+    f"{OLD_TABLE}; INSERT INTO hf_old.t VALUES (1), (2); FLUSH LOGS; FLUSH LOGS; "
+    "INSERT INTO hf_old.t VALUES (3); FLUSH LOGS"
+)
 
 
 class Pair:
@@ -89,8 +92,14 @@ class Pair:
 
     def check_files_readable(self):
         """The server's own mysqlbinlog reads the node's files where they lie."""
-        self.world.run(self.source.bin / "mysqlbinlog", "--no-defaults", "--verify-binlog-checksum",
-                       "--result-file=/dev/null", *self.node.binlogs(), quiet=True)
+        self.world.run(
+            self.source.bin / "mysqlbinlog",
+            "--no-defaults",
+            "--verify-binlog-checksum",
+            "--result-file=/dev/null",
+            *self.node.binlogs(),
+            quiet=True,
+        )
 
     def check_impostor_refused(self, other):
         """The new server `other` takes the source's port, and then its ids too. Its history is only similar."""

@@ -1,4 +1,5 @@
 """Ports that no other test on this machine uses."""
+
 import fcntl
 import os
 import random

@@ -10,6 +10,7 @@ A cut freezes the machine's processes, shuts its file system down without flushi
 network so that no peer gets a FIN, and kills the processes. Only data that had reached the loop device survives.
 A disk that loses its own cache is not modelled. The logs are kept outside, in NAME.log.
 """
+
 import contextlib
 import ctypes
 import fcntl

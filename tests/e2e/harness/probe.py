@@ -1,4 +1,5 @@
 """Steps that the tests of the probe share."""
+
 import contextlib
 import struct
 import time
@@ -50,9 +51,11 @@ def semi_sync_dump(source, position=None):
     file = source.binlogs()[-1]  # a statement would wait behind the commits
     file, position = file.name, position or file.stat().st_size
     with source.connect() as session:
-        session.sql("SET @rpl_semi_sync_slave = 1, @rpl_semi_sync_replica = 1, @mariadb_slave_capability = 4, "
-                    "@master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', "
-                    "@master_heartbeat_period = 100000000")
+        session.sql(
+            "SET @rpl_semi_sync_slave = 1, @rpl_semi_sync_replica = 1, @mariadb_slave_capability = 4, "
+            "@master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', "
+            "@master_heartbeat_period = 100000000"
+        )
         session.connection._execute_command(COM_BINLOG_DUMP, struct.pack("<IHI", position, 0, 77) + file.encode())
         session.connection._read_packet()
         yield session

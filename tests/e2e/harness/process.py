@@ -1,4 +1,5 @@
 """Processes that a test starts. Each has its own process group, so that its children can be ended too."""
+
 import contextlib
 import os
 import re
@@ -40,8 +41,15 @@ class Process:
         # the short-lived threads of World.background do without.
         guard = [] if threading.current_thread().name == "background" else ["setpriv", "--pdeathsig", "KILL"]
         output = open(log, "ab") if log else subprocess.PIPE
-        self.popen = subprocess.Popen(guard + self.argv, stdin=stdin, stdout=output, stderr=output, env=env,
-                                      start_new_session=True, errors="replace")
+        self.popen = subprocess.Popen(
+            guard + self.argv,
+            stdin=stdin,
+            stdout=output,
+            stderr=output,
+            env=env,
+            start_new_session=True,
+            errors="replace",
+        )
         if log:
             output.close()
         self.pid = self.popen.pid

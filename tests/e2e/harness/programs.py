@@ -1,4 +1,5 @@
 """Where the programs are: ours, the servers, and those of third parties."""
+
 import fcntl
 import functools
 import hashlib
@@ -17,16 +18,27 @@ BUILD = Path(os.environ.get("BUILD", ".")).resolve()
 
 # For each toolchain of the test clients: its oldest accepted version, and the arguments that make it print its own.
 # Java names the version of its compiler, which a mere runtime does not have.
-TOOLCHAINS = {"go": ("1.27", "version"), "java": ("25", "--describe-module", "jdk.compiler"),
-              "mvn": ("3.10", "--batch-mode", "--version"), "node": ("26", "--version")}
-NPM_PACKAGES = {"@powersync/mysql-zongji": "0.6.2", "@solashi/go-mysql-binlog-node": "0.0.6", "@vlasky/zongji": "0.9.0",
-                "mariadb": "3.5.6", "mysql2": "3.27.0"}
+TOOLCHAINS = {
+    "go": ("1.27", "version"),
+    "java": ("25", "--describe-module", "jdk.compiler"),
+    "mvn": ("3.10", "--batch-mode", "--version"),
+    "node": ("26", "--version"),
+}
+NPM_PACKAGES = {
+    "@powersync/mysql-zongji": "0.6.2",
+    "@solashi/go-mysql-binlog-node": "0.0.6",
+    "@vlasky/zongji": "0.9.0",
+    "mariadb": "3.5.6",
+    "mysql2": "3.27.0",
+}
 
 
 def built(name):
     if not os.access(BUILD / name, os.X_OK):
-        pytest.fail(f"{BUILD / name} is missing: run make, and run the tests in the build directory "
-                    "or with BUILD=DIR", pytrace=False)
+        pytest.fail(
+            f"{BUILD / name} is missing: run make, and run the tests in the build directory or with BUILD=DIR",
+            pytrace=False,
+        )
     return BUILD / name
 
 
@@ -72,14 +84,20 @@ def need_program(name, *trial):
 
 def need_toolchain(name):
     """Skips the test unless this program of TOOLCHAINS is there and new enough. Returns the version that is required."""
+
     def numbers(version):
         return [int(number) for number in version.split(".")]
 
     required, *arguments = TOOLCHAINS[name]
-    said = shutil.which(name) and subprocess.run([name, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+    said = (
+        shutil.which(name)
+        and subprocess.run([name, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+    )
     found = re.search(r"\d+(\.\d+)*", said or "")
     if not found or numbers(found[0]) < numbers(required):
-        pytest.skip(f"{name} {required} or later is needed, but this machine has {found[0] if found else 'none that works'}")
+        pytest.skip(
+            f"{name} {required} or later is needed, but this machine has {found[0] if found else 'none that works'}"
+        )
     return required
 
 
@@ -95,8 +113,13 @@ def clients_cache():
 
 def need_node_program(source, package):
     """Returns the command that runs a file which imports one of NPM_PACKAGES. Skips the test if the package is missing."""
-    manifest = json.dumps({"type": "module", "engines": {"node": f">={need_toolchain('node')}"},
-                           "dependencies": {package: NPM_PACKAGES[package]}})
+    manifest = json.dumps(
+        {
+            "type": "module",
+            "engines": {"node": f">={need_toolchain('node')}"},
+            "dependencies": {package: NPM_PACKAGES[package]},
+        }
+    )
     need_program("npm")
 
     def install(home):
@@ -116,8 +139,14 @@ def install_once(name, key, install):
     with open(home / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (home / "complete").exists():
-            done = subprocess.run(install(home), cwd=home, stdin=subprocess.DEVNULL, text=True,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            done = subprocess.run(
+                install(home),
+                cwd=home,
+                stdin=subprocess.DEVNULL,
+                text=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
             if done.returncode:
                 pytest.skip(f"{name} cannot be installed here: {done.stdout.strip()[:300]}")
             (home / "complete").touch()
@@ -130,11 +159,16 @@ def need_maven(name, *artifacts):
     need_toolchain("mvn")
 
     def install(home):
-        dependencies = "".join("<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>"
-                               "</dependency>".format(*artifact.split(":")) for artifact in artifacts)
+        dependencies = "".join(
+            "<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version></dependency>".format(
+                *artifact.split(":")
+            )
+            for artifact in artifacts
+        )
         (home / "pom.xml").write_text(
             f"<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>{name}</artifactId>"
-            f"<version>1</version><dependencies>{dependencies}</dependencies></project>")
+            f"<version>1</version><dependencies>{dependencies}</dependencies></project>"
+        )
         return ["mvn", "-B", "-q", "dependency:copy-dependencies", "-DoutputDirectory=lib", "-DincludeScope=runtime"]
 
     return f"{install_once(name, artifacts, install)}/lib/*"
@@ -144,8 +178,15 @@ def need_go_package(package):
     """Installs the program PATH@VERSION, or skips the test. Returns its directory."""
     go, path = need_toolchain("go"), package.partition("@")[0]
     # "go install" would also need the list of all versions, which some proxies do not serve.
-    return install_once(path.rpartition("/")[2], package, lambda home: [
-        "sh", "-ec", f"rm -f go.mod; go mod init program; go mod edit -go={go}; go get {package}; go build {path}"])
+    return install_once(
+        path.rpartition("/")[2],
+        package,
+        lambda home: [
+            "sh",
+            "-ec",
+            f"rm -f go.mod; go mod init program; go mod edit -go={go}; go get {package}; go build {path}",
+        ],
+    )
 
 
 def need_go_program(source, module):

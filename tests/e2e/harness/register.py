@@ -1,4 +1,5 @@
 """Clients that read and write one row through HAProxy, and Porcupine's verdict on what they have seen."""
+
 import contextlib
 import json
 import threading
@@ -26,8 +27,10 @@ class Register:
     def __init__(self, world, source, port):
         self.world, self.port, self.key = world, port, next(world.ledger.ids)
         self.operations, self.stopping = [], threading.Event()
-        source.sql("CREATE TABLE IF NOT EXISTS hf_load.registers (k BIGINT PRIMARY KEY, v BIGINT);"
-                   f"INSERT INTO hf_load.registers VALUES ({self.key}, 0)")
+        source.sql(
+            "CREATE TABLE IF NOT EXISTS hf_load.registers (k BIGINT PRIMARY KEY, v BIGINT);"
+            f"INSERT INTO hf_load.registers VALUES ({self.key}, 0)"
+        )
         world.cleanup.callback(self.stopping.set)
         self.clients = [world.background(self.run_client, step) for step in (self.write, self.read) * 2]
 
@@ -46,8 +49,9 @@ class Register:
     def read(self, session):
         began = time.monotonic_ns()
         value = session.value(f"SELECT v FROM hf_load.registers WHERE k = {self.key}")
-        self.operations.append({"Writes": False, "Value": -1 if value is None else value, "Began": began,
-                                "Ended": time.monotonic_ns()})
+        self.operations.append(
+            {"Writes": False, "Value": -1 if value is None else value, "Began": began, "Ended": time.monotonic_ns()}
+        )
 
     def stop(self):
         self.stopping.set()

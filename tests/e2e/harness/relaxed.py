@@ -9,6 +9,7 @@
 There are two oracles. The twin is a plain durable replica that has no gate and never loses power. The ledger does
 not depend on any binlog: each commit also raises a counter and adds a row without a key, so a lost or doubled one shows.
 """
+
 import contextlib
 import itertools
 import os
@@ -39,11 +40,16 @@ DDL = [
     "INSERT INTO hf_load.a (id) VALUES ({n}); RENAME TABLE hf_load.a TO hf_load.swap, hf_load.b TO hf_load.a, hf_load.swap TO hf_load.b",
     "DROP TABLE IF EXISTS hf_load.t{k}; DROP TABLE IF EXISTS hf_load.t{k}; CREATE TABLE hf_load.t{k} (id BIGINT); INSERT INTO hf_load.t{k} VALUES ({n})",
     "TRUNCATE hf_load.b; INSERT INTO hf_load.b (id) VALUES ({n})",
-    "ALTER TABLE hf_load.a ADD c{k} BIGINT DEFAULT {n}, FORCE", "ALTER TABLE hf_load.a DROP c{k}, FORCE",
-    "CREATE DATABASE `hf_db-{k}`", "CREATE TABLE `hf_db-{k}`.t (id INT PRIMARY KEY)", "DROP DATABASE IF EXISTS `hf_db-{k}`",
+    "ALTER TABLE hf_load.a ADD c{k} BIGINT DEFAULT {n}, FORCE",
+    "ALTER TABLE hf_load.a DROP c{k}, FORCE",
+    "CREATE DATABASE `hf_db-{k}`",
+    "CREATE TABLE `hf_db-{k}`.t (id INT PRIMARY KEY)",
+    "DROP DATABASE IF EXISTS `hf_db-{k}`",
     "CREATE OR REPLACE VIEW hf_load.v AS SELECT {n} AS n",
-    "CREATE USER IF NOT EXISTS u{k}", "DROP USER IF EXISTS u{k}",
-    "ANALYZE TABLE hf_load.a", "FLUSH BINARY LOGS",
+    "CREATE USER IF NOT EXISTS u{k}",
+    "DROP USER IF EXISTS u{k}",
+    "ANALYZE TABLE hf_load.a",
+    "FLUSH BINARY LOGS",
 ]
 
 
@@ -55,10 +61,14 @@ def snapshot(server, but=()):
     """Rows, definitions, schemas and accounts."""
     content = server.content(but)
     with server.connect() as session:
-        for schema, table in session.sql("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'hf%'"):
+        for schema, table in session.sql(
+            "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'hf%'"
+        ):
             definition = session.sql(f"SHOW CREATE TABLE `{schema}`.`{table}`")[0][1]
             content[schema, table] = re.sub(r" AUTO_INCREMENT=\d+", "", definition)
-        content["schemas"] = session.sql("SELECT * FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'hf%' ORDER BY 2")
+        content["schemas"] = session.sql(
+            "SELECT * FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'hf%' ORDER BY 2"
+        )
         content["users"] = session.sql("SELECT User FROM mysql.user WHERE User LIKE 'u_' ORDER BY 1")
     return content
 
@@ -67,8 +77,10 @@ class CountedLoad(Load):
     def commit(self, session, client, target):
         row, began, outcome = next(self.ledger.ids), now(), UNKNOWN
         try:
-            session.sql(f"BEGIN; INSERT INTO hf_load.commits VALUES ({row}, {client}, ''); INSERT INTO hf_load.keyless VALUES ({row});"
-                        f"UPDATE hf_load.counters SET n = n + {row} WHERE id = {client % 3}; COMMIT")
+            session.sql(
+                f"BEGIN; INSERT INTO hf_load.commits VALUES ({row}, {client}, ''); INSERT INTO hf_load.keyless VALUES ({row});"
+                f"UPDATE hf_load.counters SET n = n + {row} WHERE id = {client % 3}; COMMIT"
+            )
             outcome = OK
         finally:
             self.ledger.tries.append(Try(row, client, target, began, now(), outcome))
@@ -89,8 +101,17 @@ def enable_rebuilds(topology):
     topology.third.catch_up(topology.source)
     create_backup(topology.world, topology.cluster, topology.third)
     for server in topology.servers:
-        topology.world.run(*server.place.enter, built("holdfast"), "--dir", server.dir / "etc", "backup", "install", "--server-config",
-                       host_config(server), topology.cluster.json("token", "create", "--for", "backup")["token"])
+        topology.world.run(
+            *server.place.enter,
+            built("holdfast"),
+            "--dir",
+            server.dir / "etc",
+            "backup",
+            "install",
+            "--server-config",
+            host_config(server),
+            topology.cluster.json("token", "create", "--for", "backup")["token"],
+        )
         server.gate_options = ["--backup-dir", server.dir / "etc"]
     topology.set("auto_rebuild=on")
 
@@ -102,8 +123,14 @@ class Powered(Unattended):
         """Without `backups`, a server that needs a rebuild fails the test."""
         self.power = Power(world, file_system)
         self.busy_schemas = []  # clients write to these all the time, so check() does not compare them
-        super().__init__(world, network=self.power.network, config=PARALLEL_APPLIERS, options=[*DEFAULT_RECOVERY, *options],
-                         http="tls", barrier=barrier)
+        super().__init__(
+            world,
+            network=self.power.network,
+            config=PARALLEL_APPLIERS,
+            options=[*DEFAULT_RECOVERY, *options],
+            http="tls",
+            barrier=barrier,
+        )
         self.source.sql(SCHEMA)
         self.twin = world.server("twin", place=self.power.network.place(), options=["--sync-binlog=0"])
         self.cluster.add_user("twin", "replica")
@@ -144,11 +171,25 @@ class Powered(Unattended):
         for server in servers:
             if server is not self.source:
                 server.catch_up(self.source, limit(300))  # one that was just rebuilt has a backlog
-            wait_for(lambda: {name for name, _ in parts(server) ^ parts(self.twin)}, set(), limit(30), f"{server} equals the twin")
+            wait_for(
+                lambda: {name for name, _ in parts(server) ^ parts(self.twin)},
+                set(),
+                limit(30),
+                f"{server} equals the twin",
+            )
             if self.ledger.commits():
                 self.ledger.check(server)
-            assert len(set(server.sql("SELECT (SELECT IFNULL(SUM(id), 0) FROM hf_load.commits WHERE client), "
-                                      "(SELECT SUM(n) FROM hf_load.counters), (SELECT IFNULL(SUM(id), 0) FROM hf_load.keyless)")[0])) == 1, f"{server} has a partial or doubled commit"
+            assert (
+                len(
+                    set(
+                        server.sql(
+                            "SELECT (SELECT IFNULL(SUM(id), 0) FROM hf_load.commits WHERE client), "
+                            "(SELECT SUM(n) FROM hf_load.counters), (SELECT IFNULL(SUM(id), 0) FROM hf_load.keyless)"
+                        )[0]
+                    )
+                )
+                == 1
+            ), f"{server} has a partial or doubled commit"
 
     def check(self):
         """Waits until everything has healed, and returns the number of rebuilds since the last call."""

@@ -1,4 +1,5 @@
 """The files that packaging/release has built in $HOLDFAST_RELEASE, and the systems to try them on."""
+
 import os
 import re
 import shutil
@@ -34,7 +35,9 @@ printf %s ':arm64:M:18:\xb7\x00::/usr/bin/qemu-aarch64:P' >/proc/sys/fs/binfmt_m
 
 
 def released(pattern):
-    [path] = Path(os.environ.get("HOLDFAST_RELEASE") or pytest.skip("HOLDFAST_RELEASE is not set")).resolve().glob(pattern)
+    [path] = (
+        Path(os.environ.get("HOLDFAST_RELEASE") or pytest.skip("HOLDFAST_RELEASE is not set")).resolve().glob(pattern)
+    )
     return path
 
 
@@ -45,8 +48,11 @@ def unpack(world, pattern):
 
 
 def elf_files(tree):
-    return [path for path in sorted(tree.rglob("*"))
-            if path.is_file() and not path.is_symlink() and path.read_bytes().startswith(b"\x7fELF")]
+    return [
+        path
+        for path in sorted(tree.rglob("*"))
+        if path.is_file() and not path.is_symlink() and path.read_bytes().startswith(b"\x7fELF")
+    ]
 
 
 def work_of(cpu):
@@ -67,9 +73,12 @@ def clean_root(suite):
 def unstable_debian():
     """Returns a root of the only Debian release that has MySQL. It can run the programs that were built here."""
     clients_cache().mkdir(parents=True, exist_ok=True)
-    return bootstrap(clients_cache().parent / "debian-sid", "sid",
-                     "mysql-server-core mysql-client perl psmisc iproute2 "
-                     "libuv1t64 libisal2 libinih1 libmicrohttpd12t64 libasan8 libubsan1")
+    return bootstrap(
+        clients_cache().parent / "debian-sid",
+        "sid",
+        "mysql-server-core mysql-client perl psmisc iproute2 "
+        "libuv1t64 libisal2 libinih1 libmicrohttpd12t64 libasan8 libubsan1",
+    )
 
 
 def bootstrap(root, suite, packages):
@@ -78,9 +87,24 @@ def bootstrap(root, suite, packages):
         need_program("debootstrap")
         new = root.with_suffix(".new")
         shutil.rmtree(new, ignore_errors=True)
-        subprocess.run(["unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", BOOTSTRAP, "-", SOURCES, suite, new,
-                        packages],
-                       check=True, stdin=subprocess.DEVNULL)
+        subprocess.run(
+            [
+                "unshare",
+                "--mount",
+                "--pid",
+                "--kill-child",
+                "bash",
+                "-ec",
+                BOOTSTRAP,
+                "-",
+                SOURCES,
+                suite,
+                new,
+                packages,
+            ],
+            check=True,
+            stdin=subprocess.DEVNULL,
+        )
         new.rename(root)
     return root
 

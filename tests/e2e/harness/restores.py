@@ -1,4 +1,5 @@
 """`holdfast restore --into`, and an ordinary server on its result."""
+
 import contextlib
 import getpass
 import shutil

@@ -7,6 +7,7 @@
 s3.url leads through the proxy, and s3.direct_url does not. The helpers for objects do not use the proxy. Their keys,
 and those in the proxy's log, are relative to the URL.
 """
+
 import contextlib
 import hashlib
 import hmac
@@ -36,7 +37,9 @@ class S3:
         self.secrets = [ACCESS_KEY, SECRET_KEY]
         self.env = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
         self.credentials = world.file(
-            f"{name}.credentials", f"[default]\naws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET_KEY}\n")
+            f"{name}.credentials",
+            f"[default]\naws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET_KEY}\n",
+        )
         self.options = ["--credentials-file", self.credentials]
         self.proxy = Proxy(world, host, self.port)
         self.url = f"s3://{BUCKET}/{PREFIX}?endpoint=http://{host}:{self.proxy.port}"
@@ -47,10 +50,22 @@ class S3:
     def start(self):
         home = self.world.dir / self.name
         self.process = self.world.start(
-            self.program, "server", "--quiet", "--address", f"127.0.0.1:{self.port}", "--certs-dir", home / "certs",
-            home / "data", log=f"{self.name}.log",
-            env={"MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY, "MINIO_UPDATE": "off",
-                 "MINIO_BROWSER": "off"})
+            self.program,
+            "server",
+            "--quiet",
+            "--address",
+            f"127.0.0.1:{self.port}",
+            "--certs-dir",
+            home / "certs",
+            home / "data",
+            log=f"{self.name}.log",
+            env={
+                "MINIO_ROOT_USER": ACCESS_KEY,
+                "MINIO_ROOT_PASSWORD": SECRET_KEY,
+                "MINIO_UPDATE": "off",
+                "MINIO_BROWSER": "off",
+            },
+        )
         wait_until(self.answers)
 
     def answers(self):
@@ -64,9 +79,17 @@ class S3:
     def temporary_credentials(self, policy=None):
         """Returns the lines of a credentials file with a session token. `policy` limits what they may do."""
         form = {"Action": "AssumeRole", "Version": "2011-06-15", **({"Policy": policy} if policy else {})}
-        answer = ElementTree.fromstring(wait_until(  # MinIO serves buckets before it can answer this
-            lambda: self.request("POST", "/", body=urllib.parse.urlencode(form).encode(), service="sts",
-                                 headers={"content-type": "application/x-www-form-urlencoded"})))
+        answer = ElementTree.fromstring(
+            wait_until(  # MinIO serves buckets before it can answer this
+                lambda: self.request(
+                    "POST",
+                    "/",
+                    body=urllib.parse.urlencode(form).encode(),
+                    service="sts",
+                    headers={"content-type": "application/x-www-form-urlencoded"},
+                )
+            )
+        )
         values = [answer.findtext(f".//{{*}}{name}") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
         self.secrets += values
         return "aws_access_key_id={}\naws_secret_access_key={}\naws_session_token={}\n".format(*values)
@@ -78,9 +101,10 @@ class S3:
         found, more = {}, {}
         while True:
             page = ElementTree.fromstring(
-                self.request("GET", f"/{BUCKET}", {"list-type": "2", "prefix": f"{PREFIX}/{folder}", **more}))
+                self.request("GET", f"/{BUCKET}", {"list-type": "2", "prefix": f"{PREFIX}/{folder}", **more})
+            )
             for item in page.iterfind("{*}Contents"):
-                found[item.findtext("{*}Key")[len(PREFIX) + 1:]] = int(item.findtext("{*}Size"))
+                found[item.findtext("{*}Key")[len(PREFIX) + 1 :]] = int(item.findtext("{*}Size"))
             if page.findtext("{*}IsTruncated") != "true":
                 return found
             more = {"continuation-token": page.findtext("{*}NextContinuationToken")}
@@ -104,12 +128,18 @@ class S3:
         query = urllib.parse.urlencode(sorted((query or {}).items()), quote_via=urllib.parse.quote)
         signed = {"host": f"127.0.0.1:{self.port}", "x-amz-content-sha256": payload, "x-amz-date": moment}
         names, scope = ";".join(signed), [moment[:8], "us-east-1", service, "aws4_request"]
-        text = "\n".join([method, path, query, *(f"{name}:{value}" for name, value in signed.items()), "", names, payload])
+        text = "\n".join(
+            [method, path, query, *(f"{name}:{value}" for name, value in signed.items()), "", names, payload]
+        )
         key = f"AWS4{SECRET_KEY}".encode()
-        for step in [*scope, f"AWS4-HMAC-SHA256\n{moment}\n{'/'.join(scope)}\n{hashlib.sha256(text.encode()).hexdigest()}"]:
+        for step in [
+            *scope,
+            f"AWS4-HMAC-SHA256\n{moment}\n{'/'.join(scope)}\n{hashlib.sha256(text.encode()).hexdigest()}",
+        ]:
             key = hmac.digest(key, step.encode(), "sha256")
-        signed["authorization"] = (f"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{'/'.join(scope)}, "
-                                   f"SignedHeaders={names}, Signature={key.hex()}")
+        signed["authorization"] = (
+            f"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{'/'.join(scope)}, SignedHeaders={names}, Signature={key.hex()}"
+        )
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
             connection.request(method, path + ("?" + query if query else ""), body, {**signed, **(headers or {})})
             answer = connection.getresponse()
@@ -121,6 +151,7 @@ class S3:
 @dataclass
 class Request:
     """One line of the proxy's log."""
+
     method: str  # GET, PUT, DELETE; LIST for a listing; PROBE for the GET of one byte that comes before each PUT
     key: str  # of a listing: its folder
     range: str  # the header, or ""
@@ -300,7 +331,7 @@ class Connection(http.server.BaseHTTPRequestHandler):
                 self.send_header(name, value)
         self.send_header("Content-Length", len(data))
         self.end_headers()
-        self.wfile.write(data if whole else data[:len(data) // 2])
+        self.wfile.write(data if whole else data[: len(data) // 2])
         self.close_connection |= not whole
 
     do_GET = do_PUT = do_DELETE = forward

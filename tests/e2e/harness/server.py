@@ -5,6 +5,7 @@ my.cnf, data/, binlog/, relay/, sock and error.log. Its server_id is its port.
 
 After use_gate(), `process` is `holdfast gate run`, which runs the server as its child.
 """
+
 import contextlib
 import re
 import resource
@@ -27,10 +28,15 @@ Guard = namedtuple("Guard", "supervisor feeder watcher")
 
 BEFORE_8_4 = {"SHOW BINARY LOG STATUS": "SHOW MASTER STATUS", "RESET BINARY LOGS AND GTIDS": "RESET MASTER"}
 OLD_WORDS = {
-    "CHANGE REPLICATION SOURCE TO": "CHANGE MASTER TO", "SHOW REPLICAS": "SHOW SLAVE HOSTS",
-    r"\bREPLICA\b": "SLAVE", r"\bSOURCE_": "MASTER_", "semi_sync_source": "semi_sync_master",
-    "semisync_source": "semisync_master", "wait_no_replica": "wait_no_slave",
-    "semi_sync_replica": "semi_sync_slave", "semisync_replica": "semisync_slave",
+    "CHANGE REPLICATION SOURCE TO": "CHANGE MASTER TO",
+    "SHOW REPLICAS": "SHOW SLAVE HOSTS",
+    r"\bREPLICA\b": "SLAVE",
+    r"\bSOURCE_": "MASTER_",
+    "semi_sync_source": "semi_sync_master",
+    "semisync_source": "semisync_master",
+    "wait_no_replica": "wait_no_slave",
+    "semi_sync_replica": "semi_sync_slave",
+    "semisync_replica": "semisync_slave",
 }
 
 
@@ -46,7 +52,8 @@ class Server(SqlEndpoint):
         self.dir = world.machine_dir(name, "error.log")
         self.socket, self.config, self.log = self.dir / "sock", self.dir / "my.cnf", self.dir / "error.log"
         self.config.write_text(
-            f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n")
+            f"[mysqld]\ndatadir = {self.dir}/data\nlog-bin = {self.dir}/binlog/mysql-bin\n{config}\n"
+        )
         if world.data_template:
             world.run("cp", "-r", "--sparse=always", world.data_template, self.dir / "data", timeout=1800, quiet=True)
             for part in ("binlog", "relay", "tmp"):
@@ -84,9 +91,14 @@ class Server(SqlEndpoint):
                 (self.dir / name).unlink(missing_ok=True)
             before = self.place.enter
             if self.gate_file:
-                before = [*self.gate_command("run", *self.gate_options), "--", *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate]
-            self.process = self.world.start(*before, *self.wrapper, *self.command, *self.options, *options,
-                                            log=self.log)
+                before = [
+                    *self.gate_command("run", *self.gate_options),
+                    "--",
+                    *["setpriv", "--pdeathsig", "KILL"] * self.dies_with_gate,
+                ]
+            self.process = self.world.start(
+                *before, *self.wrapper, *self.command, *self.options, *options, log=self.log
+            )
         if wait:
             self.wait_up()
 
@@ -131,13 +143,23 @@ class Server(SqlEndpoint):
     def use_gate(self, cluster, addresses=None):
         """Later starts go through the gate. It asks `addresses`, by default those of all nodes."""
         cluster.add_user(f"gate_{self.port}", "gate")
-        self.gate_file = self.world.file(f"{self}-gate.cnf", (
-            f"[client]\nhost = {','.join(addresses or [node.address for node in cluster])}\n"
-            f"user = gate_{self.port}\npassword = {PASSWORD}\n"))
+        self.gate_file = self.world.file(
+            f"{self}-gate.cnf",
+            (
+                f"[client]\nhost = {','.join(addresses or [node.address for node in cluster])}\n"
+                f"user = gate_{self.port}\npassword = {PASSWORD}\n"
+            ),
+        )
         if self.world.gates_verify:  # as after `gate install`
-            nodes = self.world.file(f"{self}-nodes.pem", (
-                "# The nodes of the cluster. holdfast gate guard keeps this file current.\n" + "".join(
-                    f"\n# node {n.id} {n.address}\n{(n.dir / 'data/server-cert.pem').read_text()}" for n in cluster)))
+            nodes = self.world.file(
+                f"{self}-nodes.pem",
+                (
+                    "# The nodes of the cluster. holdfast gate guard keeps this file current.\n"
+                    + "".join(
+                        f"\n# node {n.id} {n.address}\n{(n.dir / 'data/server-cert.pem').read_text()}" for n in cluster
+                    )
+                ),
+            )
             self.gate_file.write_text(f"{self.gate_file.read_text()}ssl-mode = verify_ca\nssl-ca = {nodes}\n")
 
     def omit_barrier(self):
@@ -149,15 +171,28 @@ class Server(SqlEndpoint):
 
     def gate_command(self, verb, *words):
         """The command line of `holdfast gate VERB` on this server's machine."""
-        return [*self.place.enter, *self.gate_wrapper, built("holdfast"), "--defaults-file", self.gate_file, "gate", verb,
-                "--server-config", self.config, *words]
+        return [
+            *self.place.enter,
+            *self.gate_wrapper,
+            built("holdfast"),
+            "--defaults-file",
+            self.gate_file,
+            "gate",
+            verb,
+            "--server-config",
+            self.config,
+            *words,
+        ]
 
     def guard(self):
         """The processes of the guard by their roles, once they run: supervisor, feeder and watcher."""
+
         def find():
             children = children_of(self.process)
             feeder = next((child for name, child in children if name == "holdfast-feeder"), None)
-            watcher = feeder and next((c for name, c in children if name == "holdfast" and c.parent == feeder.parent), None)
+            watcher = feeder and next(
+                (c for name, c in children if name == "holdfast" and c.parent == feeder.parent), None
+            )
             return watcher and Guard(Child(feeder.parent), feeder, watcher)
 
         return wait_until(find, what=f"the guard of {self} runs")
@@ -175,6 +210,7 @@ class Server(SqlEndpoint):
         That is Restart=on-abnormal: neither an orderly stop nor a refusal of the gate is followed by a start.
         `restarts_itself = False` suspends it.
         """
+
         def supervise():
             while not self.world.closing.wait(0.02):
                 process = self.process
@@ -190,7 +226,9 @@ class Server(SqlEndpoint):
     @property
     def closed(self):
         """Does it refuse ordinary accounts?"""
-        return self.value("SELECT @@GLOBAL.max_user_connections < 0" if self.is_mariadb else "SELECT @@offline_mode") == 1
+        return (
+            self.value("SELECT @@GLOBAL.max_user_connections < 0" if self.is_mariadb else "SELECT @@offline_mode") == 1
+        )
 
     # ---- files
 
@@ -265,14 +303,18 @@ class Server(SqlEndpoint):
 
     def own_user(self, kind="repl"):
         """The name of the account that Holdfast has made on this server: "repl", "failover" or "probe"."""
-        [(user,)] = self.sql(f"SELECT DISTINCT User FROM mysql.user WHERE User LIKE 'holdfast\\_{kind}\\_%' "
-                             "AND User NOT LIKE 'holdfast_replica%'")
+        [(user,)] = self.sql(
+            f"SELECT DISTINCT User FROM mysql.user WHERE User LIKE 'holdfast\\_{kind}\\_%' "
+            "AND User NOT LIKE 'holdfast_replica%'"
+        )
         return user
 
     def own_account(self, kind="repl"):
         """The same with each of its hosts, for a statement."""
         user = self.own_user(kind)
-        return ", ".join(f"{user}@'{host}'" for (host,) in self.sql(f"SELECT Host FROM mysql.user WHERE User = '{user}'"))
+        return ", ".join(
+            f"{user}@'{host}'" for (host,) in self.sql(f"SELECT Host FROM mysql.user WHERE User = '{user}'")
+        )
 
     def lock_failover_account(self, word="LOCK"):
         """The nodes cannot log in to this server any more, except to read its binlog. "UNLOCK" ends that."""
@@ -300,7 +342,8 @@ class Server(SqlEndpoint):
         with self.connect() as session:
             tables = session.sql(
                 "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
-                "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'ballast')")
+                "AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'ballast')"
+            )
             content = {"XA": session.sql("XA RECOVER")}
             for schema, table in (row for row in tables if row[0] not in but):
                 rows = session.sql(f"SELECT * FROM `{schema}`.`{table}`")
@@ -342,8 +385,10 @@ class Server(SqlEndpoint):
 
     def semi_sync(self):
         """The counters: status ("ON"), clients, yes_tx, no_tx, wait_sessions, ... Empty without the plugin."""
-        return {name.split("_", 4)[4]: int(value) if value.isdigit() else value
-                for name, value in self.sql("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_source%'")}
+        return {
+            name.split("_", 4)[4]: int(value) if value.isdigit() else value
+            for name, value in self.sql("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_source%'")
+        }
 
     def waiting_commits(self):
         """Semi-sync does not count a group that the barrier holds, which MySQL may call first."""
@@ -359,21 +404,28 @@ class Server(SqlEndpoint):
         elif self.has_old_words:
             how = f"MASTER_AUTO_POSITION={int(not at)}"
         else:
-            how = (f"SOURCE_AUTO_POSITION={int(not at)}, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
-                   "SOURCE_RETRY_COUNT=100000")
+            how = (
+                f"SOURCE_AUTO_POSITION={int(not at)}, GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL={int(tls)}, "
+                "SOURCE_RETRY_COUNT=100000"
+            )
         if at:
             how += f", SOURCE_LOG_FILE='{at[0]}', SOURCE_LOG_POS={at[1]}"
         # A connection that is made while its listener is killed may have no other end. The replica would
         # wait 60 s for the greeting.
         self.sql(f"SET GLOBAL {'slave' if self.has_old_words else 'replica'}_net_timeout = 20")
-        self.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='{upstream.host}', "
-                 f"SOURCE_PORT={upstream.port}, SOURCE_USER='{user}', SOURCE_PASSWORD='{password}', "
-                 f"SOURCE_CONNECT_RETRY=1, {how}; START REPLICA")
+        self.sql(
+            f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='{upstream.host}', "
+            f"SOURCE_PORT={upstream.port}, SOURCE_USER='{user}', SOURCE_PASSWORD='{password}', "
+            f"SOURCE_CONNECT_RETRY=1, {how}; START REPLICA"
+        )
 
     def replica_status(self):
         """SHOW REPLICA STATUS, with the newest names of the columns. Empty if the server is not a replica."""
-        return {name.replace("Slave", "Replica").replace("Master", "Source"): value
-                for row in self.rows("SHOW REPLICA STATUS") for name, value in row.items()}
+        return {
+            name.replace("Slave", "Replica").replace("Master", "Source"): value
+            for row in self.rows("SHOW REPLICA STATUS")
+            for name, value in row.items()
+        }
 
     def replicates(self):
         status = self.replica_status()

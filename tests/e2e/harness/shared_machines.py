@@ -1,9 +1,10 @@
 """Three machines, each with one node and one server that share a disk and an address.
 
-    machines = SharedMachines(world)          # before the first node or server
-    topology = Unattended(world, network=machines)
-    with machines.frozen(topology.source): ...
+machines = SharedMachines(world)          # before the first node or server
+topology = Unattended(world, network=machines)
+with machines.frozen(topology.source): ...
 """
+
 import itertools
 
 from .power import LoopDisk, Power

@@ -1,4 +1,5 @@
 """A spare server for `holdfast restore`, the backups from which it is made, and a source for it."""
+
 import calendar
 import re
 import time
@@ -14,14 +15,28 @@ Transaction = namedtuple("Transaction", "gtid server time row text")
 
 def read_binlog(world, server):
     """The oracle: the transactions in a server's own binlog, as its mysqlbinlog shows them."""
-    text = world.run(server.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", *server.binlogs(),
-                     env={"TZ": "UTC"}, quiet=True).out
+    text = world.run(
+        server.bin / "mysqlbinlog",
+        "--no-defaults",
+        "-v",
+        "--base64-output=DECODE-ROWS",
+        *server.binlogs(),
+        env={"TZ": "UTC"},
+        quiet=True,
+    ).out
     parts = re.split(r"(?m)^#(\d{6} +\d+:\d\d:\d\d) server id (\d+) .*\tGTID[ \t](.*)", text)[1:]
     for began, origin, head, body in zip(*[iter(parts)] * 4):
-        committed, row = re.search(r"immediate_commit_timestamp=(\d+)", head), re.search(r"`commits`\n### SET\n### +@1=(\d+)", body)
-        yield Transaction(head.split()[0] if server.is_mariadb else re.search(r"GTID_NEXT= '(.*?)'", body)[1], int(origin),
-                          int(committed[1]) // 10**6 if committed else calendar.timegm(time.strptime(began, "%y%m%d %H:%M:%S")),
-                          row and int(row[1]), body)
+        committed, row = (
+            re.search(r"immediate_commit_timestamp=(\d+)", head),
+            re.search(r"`commits`\n### SET\n### +@1=(\d+)", body),
+        )
+        yield Transaction(
+            head.split()[0] if server.is_mariadb else re.search(r"GTID_NEXT= '(.*?)'", body)[1],
+            int(origin),
+            int(committed[1]) // 10**6 if committed else calendar.timegm(time.strptime(began, "%y%m%d %H:%M:%S")),
+            row and int(row[1]),
+            body,
+        )
 
 
 def utc(seconds):
@@ -55,15 +70,32 @@ class Spare:
     def load_dump(self, source):
         """On MariaDB the load stays in the server's own binlog."""
         position = ["--gtid", "--master-data=1"] if source.is_mariadb else ["--set-gtid-purged=ON"]
-        databases = [name for (name,) in source.sql("SHOW DATABASES")
-                     if name not in ("mysql", "sys", "information_schema", "performance_schema")]
-        dump = self.world.run(source.dump_program(), "--no-defaults", "-u", "root", "-S", source.socket,
-                              "--single-transaction", *position, "--databases", *databases, quiet=True).out
+        databases = [
+            name
+            for (name,) in source.sql("SHOW DATABASES")
+            if name not in ("mysql", "sys", "information_schema", "performance_schema")
+        ]
+        dump = self.world.run(
+            source.dump_program(),
+            "--no-defaults",
+            "-u",
+            "root",
+            "-S",
+            source.socket,
+            "--single-transaction",
+            *position,
+            "--databases",
+            *databases,
+            quiet=True,
+        ).out
         self.world.run(self.server.bin / "mysql", "--no-defaults", "-u", "root", "-S", self.server.socket, input=dump)
 
     def settings(self):
-        return {name: value for name, value in self.server.sql("SHOW GLOBAL VARIABLES")
-                if not re.match("gtid_(executed|purged|binlog|current|slave)", name)}
+        return {
+            name: value
+            for name, value in self.server.sql("SHOW GLOBAL VARIABLES")
+            if not re.match("gtid_(executed|purged|binlog|current|slave)", name)
+        }
 
     def command(self, *words):
         """Without a node, the command is given no way to reach one."""
@@ -92,8 +124,12 @@ class Shop:
         """Returns the GTID of the last order."""
         first, self.count = self.count + 1, self.count + count
         with self.source.connect() as session:
-            session.sql(before + "".join(f"INSERT INTO shop.orders VALUES ({n}, REPEAT('x', 200));"
-                                         for n in range(first, self.count + 1)))
+            session.sql(
+                before
+                + "".join(
+                    f"INSERT INTO shop.orders VALUES ({n}, REPEAT('x', 200));" for n in range(first, self.count + 1)
+                )
+            )
             return last_gtid(self.source, session)
 
     def spare(self, name="spare", **options):

@@ -1,4 +1,5 @@
 """SQL sessions, with a database server or with a node."""
+
 import socket
 
 import pymysql
@@ -28,8 +29,13 @@ class Session:
 
     def __init__(self, translate=str, timeout=120, **options):
         self.translate = translate
-        self.connection = SqlConnection(autocommit=None, client_flag=CLIENT.MULTI_STATEMENTS,
-                                        connect_timeout=timeout, read_timeout=timeout, **options)
+        self.connection = SqlConnection(
+            autocommit=None,
+            client_flag=CLIENT.MULTI_STATEMENTS,
+            connect_timeout=timeout,
+            read_timeout=timeout,
+            **options,
+        )
         self.columns = []
 
     def sql(self, text):
@@ -57,7 +63,7 @@ class Session:
         """Makes a statement fail that another thread is waiting for."""
         try:
             self.connection._sock.shutdown(socket.SHUT_RDWR)
-        except (AttributeError, OSError):  # it is closed already
+        except AttributeError, OSError:  # it is closed already
             pass
 
     def close(self):

@@ -1,4 +1,5 @@
 """A source without a database (tests/bench/synthetic_source.c), and what its load costs the receivers."""
+
 import json
 import random
 import re
@@ -20,15 +21,24 @@ from .sql import SqlConnection
 
 def orders(server, rows_per_transaction, rows):
     """Like sysbench_rows. lz4 halves these rows, and cannot shorten sysbench's random digits."""
-    def row():
-        return (f"(UUID(), 'user{random.randrange(10 ** 7)}@example.com', '{random.choice(['shipped', 'pending'])}', "
-                f"'{random.getrandbits(160):040x} {' '.join(random.choices(words, k=9))}')")
 
-    words = "please deliver before noon leave parcel with neighbour gift wrapping express invoice company address".split()
-    server.locally("CREATE DATABASE shop; CREATE TABLE shop.orders "
-                   "(id CHAR(36) PRIMARY KEY, mail VARCHAR(80), state VARCHAR(20), note VARCHAR(200))")
-    return "; ".join(f"INSERT INTO shop.orders VALUES {', '.join(row() for _ in range(rows_per_transaction))}"
-                     for _ in range(rows // rows_per_transaction))
+    def row():
+        return (
+            f"(UUID(), 'user{random.randrange(10**7)}@example.com', '{random.choice(['shipped', 'pending'])}', "
+            f"'{random.getrandbits(160):040x} {' '.join(random.choices(words, k=9))}')"
+        )
+
+    words = (
+        "please deliver before noon leave parcel with neighbour gift wrapping express invoice company address".split()
+    )
+    server.locally(
+        "CREATE DATABASE shop; CREATE TABLE shop.orders "
+        "(id CHAR(36) PRIMARY KEY, mail VARCHAR(80), state VARCHAR(20), note VARCHAR(200))"
+    )
+    return "; ".join(
+        f"INSERT INTO shop.orders VALUES {', '.join(row() for _ in range(rows_per_transaction))}"
+        for _ in range(rows // rows_per_transaction)
+    )
 
 
 def record_sample(world, rows_per_transaction, statements=sysbench_rows):
@@ -47,9 +57,17 @@ class SyntheticSource:
         """It listens at the loopback address of `place`."""
         self.port, self.file_bytes = world.port(), file_bytes
         self.address = f"{self.host}:{self.port}"
-        self.process = world.start(*place.enter, built("tests/bench/synthetic_source"), self.port, PASSWORD,
-                                   *world.certificate("synthetic"), sample, file_bytes,
-                                   log=f"synthetic{self.port}.log", stdin=subprocess.PIPE)
+        self.process = world.start(
+            *place.enter,
+            built("tests/bench/synthetic_source"),
+            self.port,
+            PASSWORD,
+            *world.certificate("synthetic"),
+            sample,
+            file_bytes,
+            log=f"synthetic{self.port}.log",
+            stdin=subprocess.PIPE,
+        )
 
     def results(self):
         assert self.process.running, self.process.output
@@ -90,8 +108,9 @@ def thread_usage(pid):
     for task in Path(f"/proc/{pid}/task").iterdir():
         name = thread_name(task, pid)
         usage[name, "seconds"] += int((task / "schedstat").read_text().split()[0]) / 1e9
-        usage[name, "wake-ups"] += int(re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (task / "status").read_text(),
-                                                 re.M)[1])
+        usage[name, "wake-ups"] += int(
+            re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (task / "status").read_text(), re.M)[1]
+        )
     return usage
 
 
@@ -99,8 +118,19 @@ def count_system_calls(world, pids, seconds, function):
     """Returns the system calls of the processes while `function` runs, and its result. None: perf cannot count them."""
     if not shutil.which("perf"):
         return None, None
-    perf = world.start("perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p", ",".join(map(str, pids)), "--",
-                       "sleep", seconds + 1, log=subprocess.PIPE)
+    perf = world.start(
+        "perf",
+        "stat",
+        "-x,",
+        "-e",
+        "raw_syscalls:sys_enter",
+        "-p",
+        ",".join(map(str, pids)),
+        "--",
+        "sleep",
+        seconds + 1,
+        log=subprocess.PIPE,
+    )
     time.sleep(0.5)
     result = function()
     count = re.search(r"^(\d+),", perf.popen.communicate()[1], re.M)
@@ -132,6 +162,7 @@ class Receivers:
         pytest.fail("the leader has changed during three measurements in a row")
 
     def system_calls_per_commit(self, **load):
-        count, result = count_system_calls(self.world, [node.process.pid for node in self.cluster], 2,
-                                           lambda: self.source.run(2, **load))
+        count, result = count_system_calls(
+            self.world, [node.process.pid for node in self.cluster], 2, lambda: self.source.run(2, **load)
+        )
         return count and count / result["commits"]

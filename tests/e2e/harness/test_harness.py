@@ -1,4 +1,5 @@
 """The harness notices what it has to notice. Otherwise the other tests could not fail."""
+
 import os
 import signal
 import ssl
@@ -173,10 +174,15 @@ def test_slow_disks_delay_the_syncs_of_servers_and_nodes(world):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("script, verdict", [
-    ("echo Apache Maven 3.10.0", "accepted"), ("echo Apache Maven 4.0.0", "accepted"),
-    ("echo Apache Maven 3.9.16", "mvn 3.10 or later is needed, but this machine has 3.9.16"),
-    ("exit 1", "mvn 3.10 or later is needed, but this machine has none that works")])
+@pytest.mark.parametrize(
+    "script, verdict",
+    [
+        ("echo Apache Maven 3.10.0", "accepted"),
+        ("echo Apache Maven 4.0.0", "accepted"),
+        ("echo Apache Maven 3.9.16", "mvn 3.10 or later is needed, but this machine has 3.9.16"),
+        ("exit 1", "mvn 3.10 or later is needed, but this machine has none that works"),
+    ],
+)
 def test_only_a_missing_or_old_toolchain_skips_a_test(tmp_path, monkeypatch, script, verdict):
     (tmp_path / "mvn").write_text(f"#!/bin/sh\n{script}\n")
     (tmp_path / "mvn").chmod(0o700)

@@ -1,4 +1,5 @@
 """Which test runs in which tier, with which servers, and for how many rounds."""
+
 import os
 import shutil
 

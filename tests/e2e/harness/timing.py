@@ -1,4 +1,5 @@
 """Waiting for a condition, and limits for measured times. All times are in seconds."""
+
 import inspect
 import os
 import statistics
@@ -15,7 +16,7 @@ limits_apply = True  # conftest.py clears it in the short tiers, whose results m
 def describe(function):
     try:
         return inspect.getsource(function).strip() if function.__name__ == "<lambda>" else function.__name__
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return repr(function)
 
 

@@ -4,6 +4,7 @@
 old source `third`. All servers start read-only, by their files or by the gate.
 Commands log in as `ops`. The nodes have the failover account, and a hook.
 """
+
 import contextlib
 import re
 from pathlib import Path
@@ -13,13 +14,28 @@ from .pages import printed
 from .timing import wait_for, wait_until
 
 # What docs/failover.md#parallel-appliers advises, as `config` for any flavour.
-PARALLEL_APPLIERS = ("loose-slave_parallel_threads = 16\nloose-slave_parallel_mode = conservative\n"
-                     "loose-replica_parallel_workers = 16")
+PARALLEL_APPLIERS = (
+    "loose-slave_parallel_threads = 16\nloose-slave_parallel_mode = conservative\nloose-replica_parallel_workers = 16"
+)
 
 
 class Topology:
-    def __init__(self, world, cables=False, flavours=(None, None, None), gates=False, network=None, config="",
-                 http=True, options=(), account=True, pager=False, before=None, settings=(), barrier=True):
+    def __init__(
+        self,
+        world,
+        cables=False,
+        flavours=(None, None, None),
+        gates=False,
+        network=None,
+        config="",
+        http=True,
+        options=(),
+        account=True,
+        pager=False,
+        before=None,
+        settings=(),
+        barrier=True,
+    ):
         """With `cables`, nodes and commands reach each server through its cable: cables[server].
 
         With `gates`, all servers start through the gate. With `network`, each server and each node has a namespace
@@ -28,20 +44,28 @@ class Topology:
         alarm hook. `before` is called with each server before it has accounts or replicates. Without `barrier`, the
         gates start the servers without one.
         """
+
         def place():
             return network.place() if network else LOOPBACK
 
         def start_servers(**more):
-            return [world.server(f"db{n}", flavour, wait=False, place=place(), options=options, **more)
-                    for n, flavour in enumerate(flavours, 1)]
+            return [
+                world.server(f"db{n}", flavour, wait=False, place=place(), options=options, **more)
+                for n, flavour in enumerate(flavours, 1)
+            ]
 
         self.world, self.ledger, self.has_gates = world, world.ledger, gates
         if not gates:
             self.servers = start_servers(config=f"read_only = ON\n{config}")
         self.hook, self.pager = world.hook("announce"), pager and world.hook("page-me")
-        self.cluster = world.cluster(http=http, places=[place() for _ in range(3)],
-                                     config={"failover": {"command": self.hook.path},
-                                             **({"alarm": {"command": self.pager.path}} if pager else {})})
+        self.cluster = world.cluster(
+            http=http,
+            places=[place() for _ in range(3)],
+            config={
+                "failover": {"command": self.hook.path},
+                **({"alarm": {"command": self.pager.path}} if pager else {}),
+            },
+        )
         if world.quiet:
             self.set("probe=off")
             self.set("verify_rate=0")
@@ -72,16 +96,29 @@ class Topology:
             self.source.add_admin("ops")
             return
         # `ops` gets exactly the privileges that the documentation names.
-        self.source.sql("".join(line.replace("10.0.0.%", "%") for prompt, line in
-                                printed("accounts.md", "## The operator account") if prompt == "mysql>"))
+        self.source.sql(
+            "".join(
+                line.replace("10.0.0.%", "%")
+                for prompt, line in printed("accounts.md", "## The operator account")
+                if prompt == "mysql>"
+            )
+        )
 
     # ---- commands
 
     def ops_words(self, *words):
         """The words of a command, by its verb, as the account `ops`. A server stands for its address."""
-        group = [] if words[0] in ("switchover", "failover", "check") else [
-            "replica" if words[0] in ("add", "rejoin", "fill", "set", "remove") else
-            "rotate" if words[0] == "accounts" else "source"]
+        group = (
+            []
+            if words[0] in ("switchover", "failover", "check")
+            else [
+                "replica"
+                if words[0] in ("add", "rejoin", "fill", "set", "remove")
+                else "rotate"
+                if words[0] == "accounts"
+                else "source"
+            ]
+        )
         return [*group, *(getattr(word, "address", word) for word in words), "--db-user", "ops"]
 
     def ops(self, *words, **options):
@@ -151,16 +188,22 @@ class Topology:
 
     def conditions(self, server):
         """The names of the conditions that status reports for this server."""
-        return sorted(problem["subject"].split()[1] for problem in self.cluster.json("status")["problems"]
-                      if problem["kind"] == "server_condition" and problem["subject"].split()[0] == server.address)
+        return sorted(
+            problem["subject"].split()[1]
+            for problem in self.cluster.json("status")["problems"]
+            if problem["kind"] == "server_condition" and problem["subject"].split()[0] == server.address
+        )
 
     def wait_rewindable(self):
         self.cluster.wait_variable("source_rewindable", "^yes$")
 
     def change(self):
         """The newest source change: number, kind, step, from, to and since."""
-        return {name.removeprefix("change_"): value for name, value in self.cluster.any().variables().items()
-                if name in [f"change_{part}" for part in ("number", "kind", "step", "from", "to", "since")]}
+        return {
+            name.removeprefix("change_"): value
+            for name, value in self.cluster.any().variables().items()
+            if name in [f"change_{part}" for part in ("number", "kind", "step", "from", "to", "since")]
+        }
 
     def update_roles(self):
         address = self.cluster.variable("source")
@@ -181,16 +224,18 @@ class Topology:
         self.update_roles()
 
     def wait_failover(self):
-        wait_for(lambda: [self.change()[part] for part in ("kind", "from", "step")],
-                 ["auto", self.source.address, "done"])
+        wait_for(
+            lambda: [self.change()[part] for part in ("kind", "from", "step")], ["auto", self.source.address, "done"]
+        )
         self.update_roles()
         self.ledger.wait_commits()
         self.wait_announced()
 
     def wait_announced(self):
         """The hook's last call has the number of the change, the old source and the new one."""
-        wait_for(lambda: self.hook.calls()[-1:],
-                 [[self.change()["number"], self.third.address, self.source.address]], 10)
+        wait_for(
+            lambda: self.hook.calls()[-1:], [[self.change()["number"], self.third.address, self.source.address]], 10
+        )
 
     def acknowledge_failovers(self):
         for alarm in self.cluster.json("alarm", "list"):
@@ -231,8 +276,9 @@ class Topology:
 
     def load(self, *targets, clients=2, pause=0.02):
         """By default the clients try one server after the other."""
-        self.loads.append(self.world.load(*targets or (self.source, self.heir, self.third),
-                                          clients=clients, pause=pause, timeout=2))
+        self.loads.append(
+            self.world.load(*targets or (self.source, self.heir, self.third), clients=clients, pause=pause, timeout=2)
+        )
         return self.loads[-1]
 
     def check_all_equal(self):
@@ -242,7 +288,10 @@ class Topology:
         if self.loads:
             self.ledger.check(self.source)
         for replica in (self.heir, self.third):
-            wait_for(lambda: (replica.content() == self.source.content()) or replica.replica_status(), True,
-                     what=f"{replica} equals {self.source}")
+            wait_for(
+                lambda: (replica.content() == self.source.content()) or replica.replica_status(),
+                True,
+                what=f"{replica} equals {self.source}",
+            )
             assert replica.read_only
         assert not self.source.read_only

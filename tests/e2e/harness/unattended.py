@@ -1,4 +1,5 @@
 """A topology that has to heal without a person: gates, failover=auto, and restarts as systemd does them."""
+
 import contextlib
 import os
 import signal
@@ -36,8 +37,11 @@ class Supervised(Topology):
     def check_one_source(self):
         """Since the last call, the server that takes commits has changed only with a source change."""
         __tracebackhide__ = True
-        changes = [row for row in wait_until(lambda: [self.cluster.any().rows("SHOW SOURCE CHANGES")])[0]
-                   if int(row["Number"]) > self.number and row["Step"] != "undone"]
+        changes = [
+            row
+            for row in wait_until(lambda: [self.cluster.any().rows("SHOW SOURCE CHANGES")])[0]
+            if int(row["Number"]) > self.number and row["Step"] != "undone"
+        ]
         turns = self.ledger.turns(self.began)
         assert len(turns) <= len(changes) + 1, f"two sources: commits went to {turns}, with the changes {changes}"
         self.began, self.number = now(), self.change_number()

@@ -1,9 +1,10 @@
 """A cluster that archives, and the proof that its archive is right.
 
-    uploads = Uploads(world, cluster, world.s3()).set()
-    uploads.program(uploads.uploader()).signal(SIGKILL)
-    uploads.check()
+uploads = Uploads(world, cluster, world.s3()).set()
+uploads.program(uploads.uploader()).signal(SIGKILL)
+uploads.check()
 """
+
 import collections
 import contextlib
 import filecmp
@@ -39,8 +40,10 @@ class Uploads:
         return {member["node_id"]: member["state"] for member in self.show()["members"]}
 
     def uploader(self):
-        return wait_until(lambda: next((self.cluster[node] for node, state in self.states().items()
-                                        if state == "uploading"), None), what="a member uploads")
+        return wait_until(
+            lambda: next((self.cluster[node] for node, state in self.states().items() if state == "uploading"), None),
+            what="a member uploads",
+        )
 
     def position(self):
         archive = self.show()["archive"]
@@ -66,22 +69,40 @@ class Uploads:
         for node in self.cluster:
             if node.should_run:
                 node.kill()
-        self.world.run(built("holdfast"), "recover", "--data-dir", survivor.dir / "data", "--force-new-cluster", "--yes")
+        self.world.run(
+            built("holdfast"), "recover", "--data-dir", survivor.dir / "data", "--force-new-cluster", "--yes"
+        )
         survivor.start()
         self.cluster.leader()
 
     # ---- without the cluster
 
     def offline(self, command, *words, **options):
-        return json.loads(self.world.run(built("holdfast"), "--format", "json", "archive", command, self.direct_url,
-                                         *self.options, *words, **{"quiet": True, **options}).out)
+        return json.loads(
+            self.world.run(
+                built("holdfast"),
+                "--format",
+                "json",
+                "archive",
+                command,
+                self.direct_url,
+                *self.options,
+                *words,
+                **{"quiet": True, **options},
+            ).out
+        )
 
     def files(self):
         return [f"{file['era']}/{file['file']}" for file in self.offline("list")["files"]]
 
     def keys(self, part=""):
-        return self.s3.keys(part) if self.s3 else sorted(
-            str(path.relative_to(self.dir)) for path in self.dir.rglob("*") if path.is_file() and part in str(path))
+        return (
+            self.s3.keys(part)
+            if self.s3
+            else sorted(
+                str(path.relative_to(self.dir)) for path in self.dir.rglob("*") if path.is_file() and part in str(path)
+            )
+        )
 
     def check(self, node=None):
         """The source must be idle, and `node` must have all files that have not expired."""
@@ -94,16 +115,22 @@ class Uploads:
             self.offline("fetch", "--to", fetched)
             names = sorted(str(path.relative_to(fetched)) for path in fetched.glob("*/*"))
             oldest = self.show()["archive"]["oldest_file"]
-            assert names == sorted(name for path in local.glob("[0-9]*/*.[0-9]*")
-                                   if (name := str(path.relative_to(local))) >= oldest)
+            assert names == sorted(
+                name for path in local.glob("[0-9]*/*.[0-9]*") if (name := str(path.relative_to(local))) >= oldest
+            )
             assert filecmp.cmpfiles(local, fetched, names, shallow=False)[0] == names
             return names
 
         era, newest = wait_until(is_equal, 10)[-1].split("/")
         self.offline("verify")
-        wait_for(lambda: [key for key in self.keys("/pieces/") if f"/{era:0>6}/" not in key or newest not in key], [],
-                 20, "closed files have no pieces")
+        wait_for(
+            lambda: [key for key in self.keys("/pieces/") if f"/{era:0>6}/" not in key or newest not in key],
+            [],
+            20,
+            "closed files have no pieces",
+        )
         if self.s3:
-            written = collections.Counter(put.key for put in self.s3.proxy.seen("PUT")
-                                          if put.status == 200 and "/notes/" not in put.key)
+            written = collections.Counter(
+                put.key for put in self.s3.proxy.seen("PUT") if put.status == 200 and "/notes/" not in put.key
+            )
             assert written and max(written.values()) == 1, written.most_common(3)

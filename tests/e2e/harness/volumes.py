@@ -7,6 +7,7 @@
 
 On the machine's own disk, the I/O of other tests would make a slow volume count as overloaded.
 """
+
 import contextlib
 import os
 import shutil
@@ -67,7 +68,10 @@ class ServerVolumes:
     def throttle(self, megabytes):
         """Limits the rate at which the main volume writes, as a cloud provider does."""
         device = self.disks[""].dir.stat().st_dev
-        rule, limits = f"{os.major(device)}:{os.minor(device)}", Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
+        rule, limits = (
+            f"{os.major(device)}:{os.minor(device)}",
+            Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device"),
+        )
         if not os.access(limits, os.W_OK):
             pytest.skip("a volume cannot be throttled without the blkio controller")
         limits.write_text(f"{rule} {megabytes << 20}")

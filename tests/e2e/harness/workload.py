@@ -37,6 +37,8 @@ def write_workload(server):
     """One client runs the statements one after the other."""
     copy = "CREATE TABLE copied AS SELECT * FROM plain"
     if server.flavour == "mysql-5.7":  # it does not allow that with GTIDs
-        copy = ("CREATE TABLE copied LIKE plain; INSERT INTO copied SELECT * FROM plain; "
-                "ALTER TABLE copied DROP PRIMARY KEY")
+        copy = (
+            "CREATE TABLE copied LIKE plain; INSERT INTO copied SELECT * FROM plain; "
+            "ALTER TABLE copied DROP PRIMARY KEY"
+        )
     server.sql(STATEMENTS.format(copy=copy).strip())

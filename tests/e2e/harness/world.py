@@ -3,6 +3,7 @@
 Happy path: the test asks the world for servers, a cluster, clients and so on. close() ends them all and removes
 the directory. After a failure, or with HOLDFAST_KEEP=1, the directory stays.
 """
+
 import contextlib
 import os
 import shutil
@@ -58,8 +59,9 @@ class World:
         self.keep = os.environ.get("HOLDFAST_KEEP") == "1"
         # No test may find the cloud credentials of the machine that runs it.
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
-        self.env.update(AWS_EC2_METADATA_DISABLED="true", AWS_SHARED_CREDENTIALS_FILE=os.devnull,
-                        HOLDFAST_DB_PASSWORD=PASSWORD)
+        self.env.update(
+            AWS_EC2_METADATA_DISABLED="true", AWS_SHARED_CREDENTIALS_FILE=os.devnull, HOLDFAST_DB_PASSWORD=PASSWORD
+        )
         if quiet:
             self.env["HOLDFAST_HOLD_CHECKS"] = str(self.file("hold-checks", ""))
         self.ledger = Ledger()
@@ -202,8 +204,24 @@ class World:
         """Returns the paths of a self-signed certificate and of its key. The options are those of `openssl req`."""
         certificate, key = self.dir / f"{name}.pem", self.dir / f"{name}.key"
         if not key.exists():
-            self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                     "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, *options, quiet=True)
+            self.run(
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-subj",
+                f"/CN={name}",
+                "-keyout",
+                key,
+                "-out",
+                certificate,
+                *options,
+                quiet=True,
+            )
         return certificate, key
 
     # ---- processes and threads
@@ -221,8 +239,9 @@ class World:
         line = " ".join(str(word).replace(f"{self.dir}/", "") for word in argv)
         if not quiet:
             self.note("$", line)
-        process = self.start(*argv, log=subprocess.PIPE, env=env,
-                             stdin=subprocess.DEVNULL if input is None else subprocess.PIPE)
+        process = self.start(
+            *argv, log=subprocess.PIPE, env=env, stdin=subprocess.DEVNULL if input is None else subprocess.PIPE
+        )
         out, err = process.popen.communicate(None if input is None else input + "\n", timeout)
         self.processes.remove(process)
         result = Result(process.wait(), out, err)
@@ -236,10 +255,19 @@ class World:
     def mysql(self, at, *words, user=None, password=PASSWORD, flavour=None, **options):
         """Runs a flavour's own client against a node or a server: as `user` over TCP, or as root on the socket."""
         __tracebackhide__ = True
-        login = ["--protocol=tcp", "-h", at.host, "-P", at.port, "-u", user, f"-p{password}"] if user else [
-            "-S", at.socket, "-u", "root"]
-        return self.run(need(flavour or self.flavour) / "bin/mysql", "--no-defaults", "--default-character-set=utf8mb4",
-                        *login, *words, **options)
+        login = (
+            ["--protocol=tcp", "-h", at.host, "-P", at.port, "-u", user, f"-p{password}"]
+            if user
+            else ["-S", at.socket, "-u", "root"]
+        )
+        return self.run(
+            need(flavour or self.flavour) / "bin/mysql",
+            "--no-defaults",
+            "--default-character-set=utf8mb4",
+            *login,
+            *words,
+            **options,
+        )
 
     def background(self, function, *arguments, **options):
         """Calls a function in a thread, such as a statement that will hang. Returns a Future."""
@@ -266,15 +294,23 @@ class World:
         print(time.strftime("%H:%M:%S", time.gmtime()) + f".{int(time.time() % 1 * 1000):03}", *words)
 
     def faults(self):
-        gates = [f"the gate of {server} reported: {fault}" for server in self.servers if server.gate_file
-                 for fault in FAULT.findall(server.log.read_text(errors="replace"))]
-        faults = self.command_faults + gates + [fault for node in [*self.nodes, *self.hosts.values()]
-                                                for fault in node.faults()]
+        gates = [
+            f"the gate of {server} reported: {fault}"
+            for server in self.servers
+            if server.gate_file
+            for fault in FAULT.findall(server.log.read_text(errors="replace"))
+        ]
+        faults = (
+            self.command_faults
+            + gates
+            + [fault for node in [*self.nodes, *self.hosts.values()] for fault in node.faults()]
+        )
         return [fault for fault in faults if "broken_by_test" not in fault]  # see HOLDFAST_BREAK_AT
 
     def ends_of_logs(self):
-        logs = dict.fromkeys([*(process.log for process in self.processes if process.log),
-                              *self.dir.glob("host*/*/log")])
+        logs = dict.fromkeys(
+            [*(process.log for process in self.processes if process.log), *self.dir.glob("host*/*/log")]
+        )
         return [(f"the end of {log}", "\n".join(log.read_text(errors="replace").splitlines()[-15:])) for log in logs]
 
     def close(self):

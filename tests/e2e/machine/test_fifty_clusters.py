@@ -1,4 +1,5 @@
 """How many sources fit on three machines? Run this benchmark with -s on a quiet machine."""
+
 import collections
 import contextlib
 import os
@@ -63,11 +64,15 @@ def measure_idle_nodes(fleet):
     pids, watcher = node_pids(fleet), fleet.hosts[0].pid("watch")
     before, watcher_before = processor_seconds(pids), processor_seconds([watcher])
     time.sleep(SECONDS)
-    print(f"an idle node after 100 MB: memory {statistics.median(memory) / MB:.1f} MB (most: {max(memory) / MB:.1f}), "
-          f"disk {max(disk) / MB:.1f} MB, {len(footprint.threads(pids[0]))} threads, "
-          f"{(processor_seconds(pids) - before) / SECONDS / len(pids):.2%} of a core")
-    print(f"holdfast-watch: {footprint.memory(watcher) / MB:.1f} MB, "
-          f"{(processor_seconds([watcher]) - watcher_before) / SECONDS:.2%} of a core")
+    print(
+        f"an idle node after 100 MB: memory {statistics.median(memory) / MB:.1f} MB (most: {max(memory) / MB:.1f}), "
+        f"disk {max(disk) / MB:.1f} MB, {len(footprint.threads(pids[0]))} threads, "
+        f"{(processor_seconds(pids) - before) / SECONDS / len(pids):.2%} of a core"
+    )
+    print(
+        f"holdfast-watch: {footprint.memory(watcher) / MB:.1f} MB, "
+        f"{(processor_seconds([watcher]) - watcher_before) / SECONDS:.2%} of a core"
+    )
     return max(memory), max(disk)
 
 
@@ -83,8 +88,10 @@ def measure_pauses(world, fleet, what, fault):
     """Some sources commit all the time. Each of the others gets a commit right after the fault."""
     led, names = leaders(fleet), list(fleet.sources)
     with contextlib.ExitStack() as stack:
-        sessions = [stack.enter_context(Session(user="app", password=PASSWORD, unix_socket=str(source.socket)))
-                    for source in list(fleet.sources.values())[ACTIVE:]]
+        sessions = [
+            stack.enter_context(Session(user="app", password=PASSWORD, unix_socket=str(source.socket)))
+            for source in list(fleet.sources.values())[ACTIVE:]
+        ]
         stack.enter_context(fleet.load(*names[:ACTIVE], pause=0.2))
         idle_before, began = idle_seconds(), now()
         time.sleep(3)
@@ -99,8 +106,10 @@ def measure_pauses(world, fleet, what, fault):
         fleet.wait_commits(*names[:ACTIVE])
         time.sleep(5)
     pauses += [fleet.ledgers[name].longest_pause(began) for name in names[:ACTIVE]]
-    print(f"a machine is {what}; before: leaders {dict(led)}, {idle:.1f} cores idle; "
-          f"pause of a source: {statistics.median(pauses):.2f} s (longest: {max(pauses):.2f})")
+    print(
+        f"a machine is {what}; before: leaders {dict(led)}, {idle:.1f} cores idle; "
+        f"pause of a source: {statistics.median(pauses):.2f} s (longest: {max(pauses):.2f})"
+    )
     for name, source in fleet.sources.items():
         assert source.semi_sync()["no_tx"] == 0 and source.semi_sync()["status"] == "ON", name
     return max(pauses)
@@ -119,8 +128,12 @@ def test_fifty_clusters_on_three_machines(world):
     def spread():
         for number, name in enumerate(fleet.sources):
             wanted = number % 3 + 1
-            wait_until(lambda: fleet.status(name)["leader_id"] == wanted
-                       or fleet.holdfast(name, "member", "lead", wanted, check=False, quiet=True).status == 0)
+            wait_until(
+                lambda: (
+                    fleet.status(name)["leader_id"] == wanted
+                    or fleet.holdfast(name, "member", "lead", wanted, check=False, quiet=True).status == 0
+                )
+            )
 
     spread()
     frozen = measure_pauses(world, fleet, "frozen", fleet.hosts[1].pause)
@@ -150,18 +163,27 @@ def rows_written(source):
 
 def commit_on(world, fleet, sources, clients):
     def counters():
-        return [sum(map(rows_written, sources)), processor_seconds(node_pids(fleet)),
-                sum(footprint.processor_seconds(source.process.pid) for source in sources), idle_seconds(),
-                *disk_counters(world.dir)]
+        return [
+            sum(map(rows_written, sources)),
+            processor_seconds(node_pids(fleet)),
+            sum(footprint.processor_seconds(source.process.pid) for source in sources),
+            idle_seconds(),
+            *disk_counters(world.dir),
+        ]
 
     before = counters()
-    for client in [world.background(source.sql, "CALL hf_load.commit_for_a_while()", timeout=SECONDS + 60)
-                   for source in sources for _ in range(clients)]:
+    for client in [
+        world.background(source.sql, "CALL hf_load.commit_for_a_while()", timeout=SECONDS + 60)
+        for source in sources
+        for _ in range(clients)
+    ]:
         client.result()
     commits, nodes, servers, idle, flushes, busy = ((b - a) / SECONDS for a, b in zip(before, counters()))
-    print(f"{len(sources):2} sources, {clients:2} clients each: {commits:6.0f} commits/s; cores: nodes {nodes:.2f}, "
-          f"sources {servers:.2f}, idle {idle:.2f}; each node {nodes / 3 / commits * 1e6:.0f} us a commit; "
-          f"disk {busy:.0%} busy, {flushes:.0f} flushes/s")
+    print(
+        f"{len(sources):2} sources, {clients:2} clients each: {commits:6.0f} commits/s; cores: nodes {nodes:.2f}, "
+        f"sources {servers:.2f}, idle {idle:.2f}; each node {nodes / 3 / commits * 1e6:.0f} us a commit; "
+        f"disk {busy:.0%} busy, {flushes:.0f} flushes/s"
+    )
 
 
 @flavours(soak=[MARIADB, MYSQL])

@@ -1,4 +1,5 @@
 """Three "machines" with several clusters: one view of them, and maintenance of a machine."""
+
 import base64
 import http.client
 import json
@@ -13,8 +14,23 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import (Browser, BusySource, MARIADB, MYSQL, PASSWORD, SickDisk, check_times, flavours,
-                     holds_for, limit, need, now, printed_line, wait_for, wait_until)
+from harness import (
+    Browser,
+    BusySource,
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    SickDisk,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    need,
+    now,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 from harness.fleet import Fleet
 from harness.machine import Machine
 from harness.node import Answer
@@ -24,11 +40,17 @@ from status.test_json import differences, promised
 
 
 def get(address, path, login=None, tls=None, client="127.0.0.1"):
-    connection = (http.client.HTTPSConnection(address, timeout=20, context=tls, source_address=(client, 0)) if tls else
-                  http.client.HTTPConnection(address, timeout=20))
+    connection = (
+        http.client.HTTPSConnection(address, timeout=20, context=tls, source_address=(client, 0))
+        if tls
+        else http.client.HTTPConnection(address, timeout=20)
+    )
     try:
-        connection.request("GET", path, headers={
-            "Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {})
+        connection.request(
+            "GET",
+            path,
+            headers={"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {},
+        )
         answer = connection.getresponse()
         return Answer(answer.status, answer.read().decode(), answer.headers)
     finally:
@@ -99,18 +121,22 @@ def timed(function, *arguments, **options):
 
 # ---- one view
 
+
 @pytest.mark.alone
 @flavours(full=MARIADB)
 def test_one_view_shows_all_clusters_and_the_worst_first(world):
     browser = Browser(world)
     first, second, third = make_clusters(world, "blog", "shop")
     source = protect(world, first, "shop")
-    wait_for(lambda: [(name, c["protected"]) for name, c in overview(second).items()],
-             [("blog", False), ("shop", True)])
+    wait_for(
+        lambda: [(name, c["protected"]) for name, c in overview(second).items()], [("blog", False), ("shop", True)]
+    )
     shop = checked("status --all", second, "--timeout", 10, "status", "--all")["shop"]
     assert (shop["source"], shop["leader_id"], shop["node_id"], shop["replicas"]) == (source.address, 1, 2, 0)
-    assert re.search(rf"\nblog +critical +\? +no .* no_source.*\nshop +\w+ +\S+ +yes +{source.address} +1 \(here\)",
-                     first.holdfast("--timeout", 10, "status", "--all").out)
+    assert re.search(
+        rf"\nblog +critical +\? +no .* no_source.*\nshop +\w+ +\S+ +yes +{source.address} +1 \(here\)",
+        first.holdfast("--timeout", 10, "status", "--all").out,
+    )
     assert second.holdfast("--timeout", 10, "status", "--all", "--check", check=False).status == 2
     second.refused("usage", "-C", "shop", "status", "--all")
 
@@ -130,11 +156,17 @@ def test_one_view_shows_all_clusters_and_the_worst_first(world):
     second.pause("blog")
     second.kill("wiki")
     waiting = [world.background(get, second.http_address, "/cluster/blog/source/db1") for _ in range(20)]
-    check_times("a check of another cluster", [timed(get, second.http_address, "/cluster/shop/source/db1")
-                                               for _ in range(20)], 0.05, 0.5)
+    check_times(
+        "a check of another cluster",
+        [timed(get, second.http_address, "/cluster/shop/source/db1") for _ in range(20)],
+        0.05,
+        0.5,
+    )
     assert timed(overview, second) < limit(1)
-    wait_for(lambda: [(name, c["state"]) for name, c in overview(second).items()][:2],
-             [("blog", "unknown"), ("wiki", "unknown")])
+    wait_for(
+        lambda: [(name, c["state"]) for name, c in overview(second).items()][:2],
+        [("blog", "unknown"), ("wiki", "unknown")],
+    )
     wait_for(lambda: second.holdfast("status", "--all", "--check", check=False).status, 3)
     metrics = get(second.http_address, "/metrics").text
     assert 'holdfast_node_up{cluster="blog"} 0' in metrics and 'holdfast_node_up{cluster="shop"} 1' in metrics
@@ -164,13 +196,19 @@ def test_prometheus_tells_the_clusters_of_a_machine_apart(world):
     protect(world, first, "shop")
     first.holdfast("-C", "blog", "member", "lead", 2)  # so each machine has metrics that its other node lacks
     for host in hosts:
-        world.run(need("prometheus") / "bin/promtool", "check", "metrics",
-                  input=get(host.http_address, "/metrics").text.rstrip("\n"))
+        world.run(
+            need("prometheus") / "bin/promtool",
+            "check",
+            "metrics",
+            input=get(host.http_address, "/metrics").text.rstrip("\n"),
+        )
     prometheus = Prometheus(world, hosts)
 
     def alerts():
-        return {(alert["metric"].get("cluster"), alert["metric"]["alertname"])
-                for alert in prometheus.query('ALERTS{alertstate="firing",severity="critical"}')}
+        return {
+            (alert["metric"].get("cluster"), alert["metric"]["alertname"])
+            for alert in prometheus.query('ALERTS{alertstate="firing",severity="critical"}')
+        }
 
     wait_for(alerts, {("blog", "HoldfastProblem"), ("blog", "HoldfastNotProtected")})
     for host in hosts:
@@ -233,9 +271,11 @@ def test_fifty_clusters_are_shown_within_a_second(world):
     Browser(world).save_pictures(second, "fifty")
 
     def measure(when):
-        for what, ask in (("status --all", lambda: overview(second)),
-                          ("the page", lambda: get(second.http_address, "/clusters.json")),
-                          ("/metrics", lambda: get(second.http_address, "/metrics"))):
+        for what, ask in (
+            ("status --all", lambda: overview(second)),
+            ("the page", lambda: get(second.http_address, "/clusters.json")),
+            ("/metrics", lambda: get(second.http_address, "/metrics")),
+        ):
             check_times(f"{what}, {when}", [time.sleep(1.1) or timed(ask) for _ in range(3)], 1, 1)
 
     def watch_seconds():
@@ -263,6 +303,7 @@ def test_fifty_clusters_are_shown_within_a_second(world):
 
 # ---- maintenance
 
+
 @flavours(full=MARIADB)
 def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
     first, second, third = make_clusters(world, "blog", "shop", "wiki")
@@ -279,7 +320,10 @@ def test_a_drained_machine_leads_nothing_and_counts_as_down(world):
         first.kill("wiki")
         drained = checked("drain", first, "drain")
         assert {name: c["state"] for name, c in drained.items()} == {
-            "blog": "ready", "shop": "ready", "wiki": "stopped"}
+            "blog": "ready",
+            "shop": "ready",
+            "wiki": "stopped",
+        }
         assert f"server_id {replica.port}" in drained["shop"]["text"]
         assert 1 not in leaders(second).values() and first.json("status", "--all")["drained"]
         assert "member_drained" in second.holdfast("-C", "shop", "status").out
@@ -404,7 +448,10 @@ def test_all_machines_restart_their_nodes_at_once_and_commits_go_on(world):
 
     third.init("alone")
     assert states(third, "restart", "--all", status=1) == {
-        "alone": "no_majority", "blog": "stopped", "shop": "restarted"}
+        "alone": "no_majority",
+        "blog": "stopped",
+        "shop": "restarted",
+    }
     assert states(third, "-C", "alone", "restart", "--force") == {"alone": "restarted"}
 
 
@@ -463,8 +510,15 @@ def test_maintenance_under_systemd(world):
     for name in ("blog", "shop"):
         invitation = holdfast("init", "--name", name, "--address", "127.0.0.1")
         for number in (2, 3):
-            holdfast("--dir", f"/root/{number}", "join", invitation["join_address"], invitation["token"],
-                     "--address", f"127.0.0.{number}")
+            holdfast(
+                "--dir",
+                f"/root/{number}",
+                "join",
+                invitation["join_address"],
+                invitation["token"],
+                "--address",
+                f"127.0.0.{number}",
+            )
     wait_for(leads_here, 2)
 
     before = pids()

@@ -1,4 +1,5 @@
 """Nodes of several clusters share a machine: a quiet one is small, and none takes the disk from the others."""
+
 import os
 import time
 from collections import namedtuple
@@ -207,8 +208,9 @@ def test_a_failover_does_not_wait_for_room(world):
     heir.catch_up(source)
     token = fleet.hosts[0].json("-C", "busy", "source", "manage", heir.address, "--db-user", "ops")["gate_token"]
     for server in (heir, source):
-        config = world.file("install.cnf",
-                            f"{server.config.read_text()}socket = {server.socket}\nserver-id = {server.port}\n")
+        config = world.file(
+            "install.cnf", f"{server.config.read_text()}socket = {server.socket}\nserver-id = {server.port}\n"
+        )
         world.run(built("holdfast"), "gate", "install", token, "--server-config", config, "--dir", world.dir / "gates")
         server.gate_file = world.dir / f"gates/gate-{server.port}/gate.cnf"
         server.restart()

@@ -1,4 +1,5 @@
 """`holdfast init`, `holdfast join` and their tokens, on "machines" without systemd."""
+
 import contextlib
 import hmac
 import os
@@ -41,8 +42,9 @@ def uses_left(host, invitation):
 
 
 def retention(host):
-    return int(next(row["value"] for row in host.json("setting", "list")
-                    if row["name"].endswith("binlog_expire_logs_seconds")))
+    return int(
+        next(row["value"] for row in host.json("setting", "list") if row["name"].endswith("binlog_expire_logs_seconds"))
+    )
 
 
 def cluster_id_of(host):
@@ -108,8 +110,12 @@ class Wiretap:
 def speak_tls(world, address, identity, key, data, *options):
     """Returns what a member answers to a client with this pre-shared key."""
     need_program("openssl", "version")
-    return subprocess.run(["openssl", "s_client", "-quiet", "-connect", address, "-psk_identity", identity, "-psk",
-                           key.hex(), *options], input=data, capture_output=True, timeout=30).stdout
+    return subprocess.run(
+        ["openssl", "s_client", "-quiet", "-connect", address, "-psk_identity", identity, "-psk", key.hex(), *options],
+        input=data,
+        capture_output=True,
+        timeout=30,
+    ).stdout
 
 
 def extensions_of(server_hello):
@@ -131,8 +137,9 @@ def request(kind=0, uses=False, address=b"", server_id=0, lock=b""):
 
 def test_three_commands_make_a_cluster(world):
     one, two, three = map(world.host, (1, 2, 3))
-    printed = one.holdfast("init", "--name", "shop", "--address", f"{one.address}:4400", "--client-port", "3400",
-                           "--site", "a").out
+    printed = one.holdfast(
+        "init", "--name", "shop", "--address", f"{one.address}:4400", "--client-port", "3400", "--site", "a"
+    ).out
     member, token = re.search(r"(?m)holdfast join (\S+)\n.*: ([0-9a-f]{32})$", printed).groups()
     second = two.json("join", member, token, "--address", two.address, "--site", "b")
     third = three.json("join", second["member_address"], "--address", three.address, "--site", "c", input=token)
@@ -141,7 +148,10 @@ def test_three_commands_make_a_cluster(world):
     assert (third["name"], third["node_id"], third["changed"]) == ("shop", 3, True)
     assert (third["member_address"], third["client_address"]) == (f"{three.address}:4400", f"{three.address}:3400")
     assert [(row["role"], row["site"]) for row in three.json("member", "list")] == [
-        ("voter", "a"), ("voter", "b"), ("voter", "c")]
+        ("voter", "a"),
+        ("voter", "b"),
+        ("voter", "c"),
+    ]
     assert retention(three) == 30 * 86400
     assert secret(one) == secret(three) != token and (three.dir / "shop/secret").stat().st_mode & 0o777 == 0o600
     wait_until(lambda: b'"shop"' in urllib.request.urlopen(third["page"] + "clusters.json").read())
@@ -149,8 +159,9 @@ def test_three_commands_make_a_cluster(world):
     for host in (one, two, three):
         assert not list(host.dir.glob("*.pending"))
         for path, content in files(host).items():
-            assert not [word for word in (token.encode(), bytes.fromhex(token), key, key.hex().encode())
-                        if word in content], path
+            assert not [
+                word for word in (token.encode(), bytes.fromhex(token), key, key.hex().encode()) if word in content
+            ], path
 
 
 @pytest.mark.full
@@ -261,7 +272,8 @@ def test_ports_are_free_also_of_stopped_nodes_and_of_commands_that_run_at_once(w
     host = world.host(1)
     world.cleanup.enter_context(socket.create_server((host.address, 4307)))
     (host.dir / "stopped.conf").write_text(
-        f"[node]\nid = 1\n[mysql]\nlisten = 0.0.0.0\n[raft]\ninitial_cluster = 1@{host.address}:4308\n")
+        f"[node]\nid = 1\n[mysql]\nlisten = 0.0.0.0\n[raft]\ninitial_cluster = 1@{host.address}:4308\n"
+    )
     neighbour = world.host(2)  # another directory on the same machine
     neighbour.address = host.address
     made = [world.background(where.init, name) for where, name in [(host, "a"), (host, "b"), (neighbour, "c")]]
@@ -294,8 +306,12 @@ def test_nothing_of_somebody_else_is_touched(world):
 
     two.refused("name_taken", *join_words(two, invitation))
     two.refused("name_taken", "init", "--name", "shop", "--address", one.address)
-    for name, reason in [("draft", "name_taken: draft.conf"), ("key", "name_taken: secret"), ("../x", "usage"),
-                         ("watch", "usage")]:
+    for name, reason in [
+        ("draft", "name_taken: draft.conf"),
+        ("key", "name_taken: secret"),
+        ("../x", "usage"),
+        ("watch", "usage"),
+    ]:
         two.refused(reason, *join_words(two, invitation), "--name", name)
         two.refused(reason, "init", "--name", name, "--address", two.address)
     two.refused("usage", *join_words(two, invitation), "--name", "other", "--site", "East")
@@ -333,8 +349,16 @@ def test_joins_that_are_killed_do_not_stop_a_source_that_is_in_use(world):
     source.add_user("follower")
     world.ledger.prepare(source)
     source.enable_semi_sync()
-    one.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                 "acknowledge=on", input=PASSWORD)
+    one.holdfast(
+        "source",
+        "set",
+        f"host={source.host}",
+        f"port={source.port}",
+        "user=follower",
+        "password=-",
+        "acknowledge=on",
+        input=PASSWORD,
+    )
     one.holdfast("source", "start")
     with world.load(source):
         for host in (world.host(2), world.host(3)):
@@ -399,8 +423,10 @@ def test_of_joins_that_race_at_different_members_only_one_gets_the_last_use(worl
     members = three_nodes(world)
     invitation = members[0].json("token", "create", "--uses", "1")
     racers = [world.host(number) for number in (4, 5, 6)]
-    runs = [world.background(racer.holdfast, *join_words(racer, invitation, f"{member.address}:4307"), check=False)
-            for racer, member in zip(racers, members)]
+    runs = [
+        world.background(racer.holdfast, *join_words(racer, invitation, f"{member.address}:4307"), check=False)
+        for racer, member in zip(racers, members)
+    ]
     assert sorted(run.result().status for run in runs) == [0, 1, 1]
     assert sum((racer.dir / "shop/secret").exists() for racer in racers) == 1 and len(roles(members[0])) == 4
 
@@ -426,8 +452,15 @@ def test_a_recording_of_a_join_gets_nobody_in(world):
     invitation = one.init("shop")
     tap = Wiretap(world, invitation["join_address"])
     two.holdfast(*join_words(two, invitation, tap.address))
-    hidden = [secret(one).encode(), bytes.fromhex(secret(one)), invitation["token"].encode(),
-              bytes.fromhex(invitation["token"]), key_of(invitation), b"shop", two.address.encode()]
+    hidden = [
+        secret(one).encode(),
+        bytes.fromhex(secret(one)),
+        invitation["token"].encode(),
+        bytes.fromhex(invitation["token"]),
+        key_of(invitation),
+        b"shop",
+        two.address.encode(),
+    ]
     log = one.log_text("shop")
     assert log.count("a token was used") == 1
 
@@ -445,6 +478,7 @@ def test_a_recording_of_a_join_gets_nobody_in(world):
     assert one.log_text("shop").count("a token was used") == 1 and uses_left(one, invitation) == 1
 
     with socket.create_server(("127.0.0.1", world.port())) as impostor:  # answers in the member's place
+
         def answer_from_the_recording():
             while True:
                 client = impostor.accept()[0]
@@ -472,8 +506,9 @@ def test_a_session_with_a_token_can_only_redeem_it(world):
 @pytest.mark.full
 def test_members_with_certificates_refuse_tokens_for_nodes(world):
     certificate, key = world.certificate("member")
-    cluster = world.cluster(config={"raft": {"ssl_ca": certificate, "ssl_cert": certificate, "ssl_key": key,
-                                             "ssl_name": "member"}})
+    cluster = world.cluster(
+        config={"raft": {"ssl_ca": certificate, "ssl_cert": certificate, "ssl_key": key, "ssl_name": "member"}}
+    )
     cluster.refused("invalid_argument: member add", "token", "create")
     gate = cluster.json("token", "create", "--for", "gate")
     door = (world, gate["join_address"], f"guest-{gate['token_id']}", key_of(gate), request(kind=1))

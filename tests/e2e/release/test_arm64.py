@@ -1,4 +1,5 @@
 """The arm64 build of a release, under qemu-user."""
+
 import os
 
 import pytest
@@ -12,8 +13,20 @@ from harness.workload import write_workload
 @pytest.mark.timeout(14400)
 @pytest.mark.parametrize("sweeps", ["no", "only"])
 def test_the_unit_tests_pass(world, sweeps):
-    done = world.run(*arm64_namespace(world), "make", "-s", "-C", released("work/arm64/build"), f"-j{os.cpu_count()}", "check",
-                     "T=test_", f"SWEEPS={sweeps}", env={"TEST_SECONDS": "7200"}, timeout=None, quiet=True)
+    done = world.run(
+        *arm64_namespace(world),
+        "make",
+        "-s",
+        "-C",
+        released("work/arm64/build"),
+        f"-j{os.cpu_count()}",
+        "check",
+        "T=test_",
+        f"SWEEPS={sweeps}",
+        env={"TEST_SECONDS": "7200"},
+        timeout=None,
+        quiet=True,
+    )
     print(done.out.splitlines()[-1])
 
 

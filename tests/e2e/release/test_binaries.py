@@ -1,4 +1,5 @@
 """What the binaries of a release require of a system, and what comes with them."""
+
 import re
 from pathlib import Path
 
@@ -11,8 +12,16 @@ from harness.release import elf_files, released, unpack, work_of
 pytestmark = pytest.mark.full
 
 CPUS = ("x86_64", "aarch64")
-LIBRARIES = {"libc.so.6", "ld-linux-x86-64.so.2", "ld-linux-aarch64.so.1", "libcrypto.so.3", "libssl.so.3", "libcurl.so.4",
-             "libgnutls.so.30", "libz.so.1"}
+LIBRARIES = {
+    "libc.so.6",
+    "ld-linux-x86-64.so.2",
+    "ld-linux-aarch64.so.1",
+    "libcrypto.so.3",
+    "libssl.so.3",
+    "libcurl.so.4",
+    "libgnutls.so.30",
+    "libz.so.1",
+}
 # The oldest among RHEL 9, Ubuntu 22.04 and Amazon Linux 2023. Any other symbol version, such as CURL_OPENSSL_4, fails.
 NEWEST = {"GLIBC": [2, 34], "OPENSSL": [3, 0, 0], "GNUTLS": [3, 7, 3], "ZLIB": [1, 2, 11]}
 # Oracle builds MySQL for glibc 2.17, and a server that cannot load the barrier does not start.
@@ -44,11 +53,22 @@ def test_the_programs_are_hardened(world, cpu):
     # configure silently omits an option that the compiler refuses. The programs do not show that, because Debian's
     # static libraries bring the same protections into them.
     assert set(re.search(r"(?m)^HARD_CFLAGS = (.*)", (work_of(cpu) / "build/config.mak").read_text())[1].split()) >= {
-        "-fstack-protector-strong", "-fstack-clash-protection", "-D_FORTIFY_SOURCE=3", "-ftrivial-auto-var-init=zero",
-        "-fcf-protection" if cpu == "x86_64" else "-mbranch-protection=standard"}
+        "-fstack-protector-strong",
+        "-fstack-clash-protection",
+        "-D_FORTIFY_SOURCE=3",
+        "-ftrivial-auto-var-init=zero",
+        "-fcf-protection" if cpu == "x86_64" else "-mbranch-protection=standard",
+    }
     for program in elf_files(unpack(world, f"*-linux-{cpu}.tar.gz")):
         elf = world.run("readelf", "--wide", "--dynamic", "--dyn-syms", "--segments", program, quiet=True).out
-        for mark in ("file type is DYN", "GNU_RELRO", "BIND_NOW", "GNU_STACK.* RW ", "__stack_chk_fail@", "printf_chk@"):
+        for mark in (
+            "file type is DYN",
+            "GNU_RELRO",
+            "BIND_NOW",
+            "GNU_STACK.* RW ",
+            "__stack_chk_fail@",
+            "printf_chk@",
+        ):
             assert re.search(mark, elf), f"{program.name} is missing {mark}"
 
 
@@ -64,10 +84,17 @@ def test_each_server_loads_the_released_barrier_and_passes_its_proof(world, monk
 
 @pytest.mark.parametrize("cpu", CPUS)
 def test_the_rpm_requires_libraries_and_no_package_names(world, cpu):
-    required = world.run("rpm", "--dbpath", world.dir / "db", "-qp", "--requires", released(f"*.{cpu}.rpm")).out.splitlines()
+    required = world.run(
+        "rpm", "--dbpath", world.dir / "db", "-qp", "--requires", released(f"*.{cpu}.rpm")
+    ).out.splitlines()
     assert [line for line in required if "curl" in line] == ["libcurl.so.4()(64bit)"]
     assert {line.split("(")[0] for line in required} <= LIBRARIES | {
-        "/bin/sh", "/usr/bin/systemd-sysusers", "config", "rpmlib", "rtld"}
+        "/bin/sh",
+        "/usr/bin/systemd-sysusers",
+        "config",
+        "rpmlib",
+        "rtld",
+    }
 
 
 def test_checksums_and_licences_are_complete(world):
@@ -77,7 +104,10 @@ def test_checksums_and_licences_are_complete(world):
     assert ".orig.tar" in world.run("tar", "-tf", released("libmicrohttpd-source.tar")).out
     notices = unpack(world, "*-linux-x86_64.tar.gz") / "usr/share/doc/holdfast"
     assert {path.name for path in notices.iterdir()} == {
-        "LICENSE", "binaries.txt", *re.findall(r"\S+\.txt", (notices / "binaries.txt").read_text())}
+        "LICENSE",
+        "binaries.txt",
+        *re.findall(r"\S+\.txt", (notices / "binaries.txt").read_text()),
+    }
 
 
 def test_the_unpacked_tarball_serves_https(world):

@@ -1,4 +1,5 @@
 """The packages of a release, on minimal Debian systems that boot systemd and have none of the build's packages."""
+
 import os
 import shutil
 from pathlib import Path
@@ -22,7 +23,11 @@ def start_machines(world, suite, libraries=None):
     machines = {name: Machine(world, name, base=clean_root(suite)) for name in FORMATS}
     wire(world, machines)
     for machine in machines.values():
-        assert not [path for name in ("isal", "uv", "inih", "microhttpd", "raft") for path in machine.root.glob(f"usr/lib/*/lib{name}.*")]
+        assert not [
+            path
+            for name in ("isal", "uv", "inih", "microhttpd", "raft")
+            for path in machine.root.glob(f"usr/lib/*/lib{name}.*")
+        ]
         machine.write("/etc/mysql/debian.cnf", "[client]\nuser = root\n")
         if libraries:
             machine.install(libraries)
@@ -36,12 +41,18 @@ def install(person, name, kind, directory):
     if kind == "rpm":  # on Debian, rpm's database does not know the installed libraries
         person.type(name, f"rpm --upgrade --nodeps {file.name}")
     else:
-        commands = printed("install.md", "### Debian and Ubuntu") if kind == "deb" else printed("install.md", "### Other systems")
+        commands = (
+            printed("install.md", "### Debian and Ubuntu")
+            if kind == "deb"
+            else printed("install.md", "### Other systems")
+        )
         person.follow(commands, values={"root": name})
 
 
 def processes(person):
-    return {(name, unit): machine.property(unit, "MainPID") for name, machine in person.machines.items() for unit in UNITS}
+    return {
+        (name, unit): machine.property(unit, "MainPID") for name, machine in person.machines.items() for unit in UNITS
+    }
 
 
 def upgrade(person, formats, directory):
@@ -80,7 +91,12 @@ def remove(person):
         assert not any(machine.path(path).exists() for path in [*GATE_FILES, "/usr/bin/holdfast"])
         assert machine.run("find", "/etc/systemd", "/usr/lib/systemd", "-name", "holdfast*").out == ""
         assert machine.run("pgrep", "holdfast", check=False).out == ""
-        person.type(name, "ls /etc/holdfast/shop.secret /var/lib/holdfast-shop/*/raft" if name in NODES else "systemctl restart mariadb")
+        person.type(
+            name,
+            "ls /etc/holdfast/shop.secret /var/lib/holdfast-shop/*/raft"
+            if name in NODES
+            else "systemctl restart mariadb",
+        )
 
 
 @pytest.mark.parametrize("suite", ["bookworm", "trixie"])

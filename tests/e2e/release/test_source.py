@@ -1,4 +1,5 @@
 """The source tarball of a release, on a system that has the libraries, but neither a network nor apt."""
+
 import os
 
 import pytest
@@ -24,8 +25,20 @@ def tree(world):
 
 
 def offline(world, tree, script, **options):
-    return world.run("unshare", "--mount", "--net", "bash", "-ec", ISOLATE + script, "-", tree, timeout=None, quiet=True,
-                     env={"XDG_CACHE_HOME": str(world.dir / "empty-cache"), "TEST_SECONDS": "3000"}, **options)
+    return world.run(
+        "unshare",
+        "--mount",
+        "--net",
+        "bash",
+        "-ec",
+        ISOLATE + script,
+        "-",
+        tree,
+        timeout=None,
+        quiet=True,
+        env={"XDG_CACHE_HOME": str(world.dir / "empty-cache"), "TEST_SECONDS": "3000"},
+        **options,
+    )
 
 
 @pytest.mark.timeout(7200)

@@ -2,11 +2,26 @@
 
 A real cut damages a relay log only now and then, so most of these tests damage the files themselves.
 """
+
 import pytest
 
-from harness import (BOTH, DEFAULT_RECOVERY, MARIADB, MARIADB_11, MYSQL, Power, Topology, Unattended, Uploads, flavours,
-                     holds_for, limit, now, wait_for, wait_until)
-
+from harness import (
+    BOTH,
+    DEFAULT_RECOVERY,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    Power,
+    Topology,
+    Unattended,
+    Uploads,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 
 
 def make_topology(world, **options):
@@ -30,8 +45,11 @@ def commit(topology):
 
 def wait_notes(topology, server, standard="yes", stopped="no", delay=0):
     columns = "Unfinished_work", "Channel_standard", "Channel_stopped", "Channel_delay"
-    wait_for(lambda: [topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0][name] for name in columns],
-             [0, standard, stopped, delay], 30)
+    wait_for(
+        lambda: [topology.cluster.any().rows(f"SHOW SERVERS {server.port}")[0][name] for name in columns],
+        [0, standard, stopped, delay],
+        30,
+    )
 
 
 def set_delay(topology, server, seconds):
@@ -45,8 +63,13 @@ def check_replicates(topology, server):
 
 
 def check_is_reported(topology, server, words):
-    wait_until(lambda: any(problem["kind"] == "replica_stopped" and problem["subject"] == server.address
-                           and words in problem["text"] for problem in topology.cluster.json("status")["problems"]), 30)
+    wait_until(
+        lambda: any(
+            problem["kind"] == "replica_stopped" and problem["subject"] == server.address and words in problem["text"]
+            for problem in topology.cluster.json("status")["problems"]
+        ),
+        30,
+    )
     assert not server.replicates()
 
 
@@ -59,6 +82,7 @@ def purge(topology):
 
 
 # ---- the leader repairs
+
 
 @flavours(default=MARIADB, full=MYSQL, soak=MARIADB_11)
 def test_damaged_files_are_reset_and_the_delay_and_filters_stay(world):
@@ -120,6 +144,7 @@ def test_a_lost_channel_continues_at_the_position_in_innodb_and_not_at_that_of_t
 
 # ---- the leader refuses
 
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_relay_log_with_purged_transactions_is_kept(world):
     topology = make_topology(world)
@@ -164,11 +189,16 @@ def test_an_intact_channel_that_was_not_started_or_was_removed_is_left_alone(wor
     wait_notes(topology, skipped, stopped="yes")
     wait_notes(topology, removed, standard="no")
     assert not removed.replica_status()
-    assert {int(count) for _, count in skipped.sql("SHOW GLOBAL STATUS WHERE Variable_name IN "
-                                                  "('Com_start_slave', 'Com_replica_start')")} == {0}
+    assert {
+        int(count)
+        for _, count in skipped.sql(
+            "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_start_slave', 'Com_replica_start')"
+        )
+    } == {0}
 
 
 # ---- commands repair
+
 
 @pytest.mark.parametrize("damage", ["logs", "metadata"])
 @flavours(full=BOTH, soak=MARIADB_11)
@@ -177,8 +207,11 @@ def test_compensate_and_promote_repair_the_channel(world, damage):
     heir, third = topology.heir, topology.third
     for replica in (heir, third):
         replica.lock_failover_account()  # the leader cannot help
-        crash(replica, LOGS if damage == "logs" else MASTER_INFO if replica.is_mariadb else INDEX,
-              lambda: commit(topology))
+        crash(
+            replica,
+            LOGS if damage == "logs" else MASTER_INFO if replica.is_mariadb else INDEX,
+            lambda: commit(topology),
+        )
     content = topology.source.content()
     topology.source.kill()
     topology.cluster.holdfast("compensate", third.address, "--db-user", "ops", "--via", topology.cluster[1].address)
@@ -205,13 +238,16 @@ def test_an_automatic_failover_repairs_its_candidates(world):
 
 # ---- passwords
 
+
 @flavours(full=MARIADB)
 def test_a_refused_change_leaves_the_old_password_valid_and_the_leader_starts_the_replica(world):
     topology = make_topology(world, cables=True)
     topology.cables[topology.heir].fail(matching="^CHANGE", user="ops")
     assert topology.ops("rejoin", topology.heir, check=False).status
     check_replicates(topology, topology.heir)
-    assert not [line for line in topology.cluster.log_text().splitlines() if "ALTER USER" in line and "audit:" not in line]
+    assert not [
+        line for line in topology.cluster.log_text().splitlines() if "ALTER USER" in line and "audit:" not in line
+    ]
 
 
 @flavours(full=BOTH, soak=MARIADB_11)
@@ -228,6 +264,7 @@ def test_an_interrupted_password_change_is_finished_but_a_dropped_account_stays_
 
 
 # ---- real power cuts
+
 
 @flavours(full=BOTH, soak=MARIADB_11)
 def test_replicas_reconnect_soon_after_all_nodes_have_lost_power(world):
@@ -254,8 +291,9 @@ def test_a_command_notices_that_its_server_has_lost_power_during_a_long_statemen
         blocker.sql("BEGIN; SELECT * FROM hf_load.commits FOR UPDATE")
         commit(topology)
         rejoin = world.start(*topology.cluster.any().command(*topology.ops_words("rejoin", replica)), log="rejoin.log")
-        wait_until(lambda: replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = 'STOP REPLICA' AND TIME"),
-                   20)
+        wait_until(
+            lambda: replica.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = 'STOP REPLICA' AND TIME"), 20
+        )
         power.cut(replica)
     power.restore(replica)
     assert rejoin.wait(limit(20))

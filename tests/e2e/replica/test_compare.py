@@ -1,12 +1,27 @@
 """holdfast replica rejoin accepts no server whose data differs from the source's, although its GTIDs agree."""
+
 import itertools
 import threading
 import time
 
 import pytest
 
-from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, Topology, Unattended, flavours,
-                     limit, now, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    Topology,
+    Unattended,
+    flavours,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from gate.test_rewind import rejoin_manually
 
 TABLES = """USE hf_load;
@@ -94,8 +109,11 @@ UNLOGGED = [  # a change that the binlog does not show, what takes it back, and 
     ("DROP TRIGGER g", "CREATE TRIGGER g BEFORE DELETE ON jobs FOR EACH ROW BEGIN END", "trigger hf_load.g"),
     ("DROP USER leaver", "CREATE USER leaver", "account leaver.%"),
     ("GRANT SELECT ON e.* TO leaver", "REVOKE SELECT ON e.* FROM leaver", "'leaver'"),
-    ("XA START 'x'; INSERT INTO commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'", "XA ROLLBACK 'x'",
-     "XA transaction x"),
+    (
+        "XA START 'x'; INSERT INTO commits VALUES (1, 0, ''); XA END 'x'; XA PREPARE 'x'",
+        "XA ROLLBACK 'x'",
+        "XA transaction x",
+    ),
 ]
 
 
@@ -120,11 +138,20 @@ def test_an_equal_server_is_accepted_while_clients_change_everything(topology):
     source = topology.source
     source.sql("USE hf_load; CREATE TABLE no_key (id INT); CREATE TABLE emptied (id INT)")
     topology.load(source, pause=0.05)
-    clients = [Repeating(source, "INSERT INTO m VALUES ({n})", "INSERT INTO no_key VALUES ({n})", "DO SLEEP(0.05)"),
-               Repeating(source, "BEGIN", "UPDATE jobs SET note = {n}", "DO SLEEP(0.03)", "COMMIT"),
-               Repeating(source, "INSERT INTO emptied VALUES ({n})", "ALTER TABLE emptied ADD j INT",
-                         "TRUNCATE emptied", "ALTER TABLE emptied DROP j", "CREATE TABLE t{n} (i INT)",
-                         "DROP TABLE t{n}", "DO SLEEP(0.1)")]
+    clients = [
+        Repeating(source, "INSERT INTO m VALUES ({n})", "INSERT INTO no_key VALUES ({n})", "DO SLEEP(0.05)"),
+        Repeating(source, "BEGIN", "UPDATE jobs SET note = {n}", "DO SLEEP(0.03)", "COMMIT"),
+        Repeating(
+            source,
+            "INSERT INTO emptied VALUES ({n})",
+            "ALTER TABLE emptied ADD j INT",
+            "TRUNCATE emptied",
+            "ALTER TABLE emptied DROP j",
+            "CREATE TABLE t{n} (i INT)",
+            "DROP TABLE t{n}",
+            "DO SLEEP(0.1)",
+        ),
+    ]
     assert "m` is equal" in topology.ops("rejoin", old).text
     for client in clients:
         client.stop()
@@ -154,8 +181,10 @@ def test_a_crashed_replica_is_refused_if_a_myisam_table_is_corrupt(protected):
 def test_large_tables_do_not_hold_up_writers_without_a_confirmation(topology):
     topology.source.sql(
         "USE hf_load; CREATE TABLE m (id INT) ENGINE=MyISAM; INSERT INTO m VALUES (1);"
-        + "INSERT INTO m SELECT * FROM m;" * 17 + "CREATE TABLE big (id INT AUTO_INCREMENT PRIMARY KEY);"
-        "INSERT INTO big SELECT NULL FROM m; ANALYZE TABLE big")
+        + "INSERT INTO m SELECT * FROM m;" * 17
+        + "CREATE TABLE big (id INT AUTO_INCREMENT PRIMARY KEY);"
+        "INSERT INTO big SELECT NULL FROM m; ANALYZE TABLE big"
+    )
     topology.heir.catch_up(topology.source)
     hang(topology, "INSERT INTO big VALUES (NULL)")
     old = rewound(topology)
@@ -188,7 +217,9 @@ def test_xa_statements_are_cut_where_the_server_takes_them_back(topology):
 
     topology.source.sql(prepare("a", 1))
     topology.source.sql(prepare("b", 2))
-    wait_for(lambda: topology.source.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'root'"), 1)
+    wait_for(
+        lambda: topology.source.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'root'"), 1
+    )
     hang(topology, "XA COMMIT 'a'", "XA ROLLBACK 'b'", prepare("c", 3))
     old = lose_source(topology)
     topology.bring_back(old)
@@ -205,7 +236,9 @@ def test_a_tail_is_found_below_later_transactions(protected):
     lose_source(protected)
     old.start()
     old.sql("START REPLICA")
-    protected.source.sql("INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')")
+    protected.source.sql(
+        "INSERT INTO hf_load.commits VALUES (100, 0, ''); INSERT INTO hf_load.commits VALUES (101, 0, '')"
+    )
     old.catch_up(protected.source)
 
     protected.refused("errant_transactions", "rejoin", old, "--no-checksum")
@@ -252,7 +285,9 @@ def test_a_comparison_outlasts_a_short_wait_timeout(world):
 def test_two_rows_that_have_swapped_a_value_are_found(protected):
     """The sum of plain CRC32s of these rows is the same after the swap."""
     source, replica = protected.source, protected.heir
-    source.sql("CREATE TABLE hf_load.swap (id INT PRIMARY KEY, v INT); INSERT INTO hf_load.swap VALUES (176, 0), (295, 1)")
+    source.sql(
+        "CREATE TABLE hf_load.swap (id INT PRIMARY KEY, v INT); INSERT INTO hf_load.swap VALUES (176, 0), (295, 1)"
+    )
     replica.catch_up(source)
     replica.sql("STOP REPLICA; SET GLOBAL replicate_ignore_table = 'hf_load.swap'; START REPLICA")
     source.sql("UPDATE hf_load.swap SET v = 1 - v")
@@ -264,13 +299,20 @@ def test_two_rows_that_have_swapped_a_value_are_found(protected):
 
 @flavours(full=MARIADB, soak=MANAGEABLE)
 def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
-    topology.source.sql("USE hf_load; CREATE TABLE big (note TEXT, shop CHAR(3), id INT UNSIGNED AUTO_INCREMENT, v INT,"
-                        "PRIMARY KEY (id, shop)) AUTO_INCREMENT = 4000000000; INSERT INTO big (shop) VALUES ('ü');"
-                        + "INSERT INTO big (shop) SELECT shop FROM big;" * 17)
-    first, second, third = [row[0] for row in topology.source.sql("SELECT id FROM hf_load.big ORDER BY id DESC LIMIT 3")]
-    changes = {f"UPDATE big SET v = 1 WHERE id = {first} AND shop = 'ü'": f"UPDATE big SET v = NULL WHERE id = {first}",
-               f"UPDATE big SET shop = 'x' WHERE id = {second} AND shop = 'ü'": f"UPDATE big SET shop = 'ü' WHERE id = {second}",
-               f"DELETE FROM big WHERE id = {third} AND shop = 'ü'": f"INSERT INTO big VALUES (NULL, 'ü', {third}, NULL)"}
+    topology.source.sql(
+        "USE hf_load; CREATE TABLE big (note TEXT, shop CHAR(3), id INT UNSIGNED AUTO_INCREMENT, v INT,"
+        "PRIMARY KEY (id, shop)) AUTO_INCREMENT = 4000000000; INSERT INTO big (shop) VALUES ('ü');"
+        + "INSERT INTO big (shop) SELECT shop FROM big;"
+        * 17
+    )
+    first, second, third = [
+        row[0] for row in topology.source.sql("SELECT id FROM hf_load.big ORDER BY id DESC LIMIT 3")
+    ]
+    changes = {
+        f"UPDATE big SET v = 1 WHERE id = {first} AND shop = 'ü'": f"UPDATE big SET v = NULL WHERE id = {first}",
+        f"UPDATE big SET shop = 'x' WHERE id = {second} AND shop = 'ü'": f"UPDATE big SET shop = 'ü' WHERE id = {second}",
+        f"DELETE FROM big WHERE id = {third} AND shop = 'ü'": f"INSERT INTO big VALUES (NULL, 'ü', {third}, NULL)",
+    }
     topology.heir.catch_up(topology.source)
     hang(topology, f"BEGIN; {';'.join(changes)}; UPDATE big SET v = 2 ORDER BY id LIMIT 30000; COMMIT")
     old = rewound(topology)
@@ -284,5 +326,5 @@ def test_a_rejoin_reads_only_the_rows_that_were_cut(topology):
 
     before = rows_read()
     assert "big` is equal in the cut rows" in topology.ops("rejoin", old).text
-    assert rows_read() - before < 2 ** 16
+    assert rows_read() - before < 2**16
     assert not topology.cluster.any().sql(f"SHOW CUT ROWS {old.port}")

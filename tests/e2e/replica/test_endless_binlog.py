@@ -1,4 +1,5 @@
 """Binlog files that are only in the archive are served as if they were local."""
+
 import json
 import os
 import random
@@ -11,8 +12,21 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, NEWEST, PASSWORD, SmallDisk, flavours, holds_for, limit, now, wait_for,
-                     wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MYSQL,
+    NEWEST,
+    PASSWORD,
+    SmallDisk,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.programs import built
 
 RELAXED = ["--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0"]
@@ -37,8 +51,11 @@ def leave_one_local_file(cluster, source, seconds=60):
 
     def purged():
         cluster.holdfast("log", "purge", "--to", newest, check=False, quiet=True)
-        return all([row["Log_name"] for row in node.rows("SHOW ALL BINARY LOGS")
-                    if row["State"] in ("sealed", "written")] == [newest] for node in cluster)
+        return all(
+            [row["Log_name"] for row in node.rows("SHOW ALL BINARY LOGS") if row["State"] in ("sealed", "written")]
+            == [newest]
+            for node in cluster
+        )
 
     wait_until(purged, seconds)
 
@@ -48,8 +65,10 @@ def fill(source, megabytes):
     source.sql("""CREATE DATABASE IF NOT EXISTS shop; CREATE TABLE IF NOT EXISTS shop.notes (id INT, note TEXT);
                   CREATE TABLE IF NOT EXISTS shop.hundred (id INT PRIMARY KEY)""")
     source.sql("REPLACE INTO shop.hundred VALUES " + ",".join(f"({n})" for n in range(100)))
-    insert = ("INSERT INTO shop.notes SELECT id, CONCAT(SHA2(RAND(), 512), SHA2(RAND(), 512), SHA2(RAND(), 512), "
-              "SHA2(RAND(), 512), REPEAT('a note ', 70)) FROM shop.hundred;")
+    insert = (
+        "INSERT INTO shop.notes SELECT id, CONCAT(SHA2(RAND(), 512), SHA2(RAND(), 512), SHA2(RAND(), 512), "
+        "SHA2(RAND(), 512), REPEAT('a note ', 70)) FROM shop.hundred;"
+    )
     for _ in range(megabytes):
         source.sql(insert * 10)
 
@@ -123,7 +142,9 @@ def test_find_and_undo_reach_into_the_archive_and_a_new_member_does_not_copy_it(
     wait_for(lambda: states(cluster[3]), states(cluster[1]))
     wait_for(lambda: len(cluster[3].binlogs()), 1)
 
-    found, = map(json.loads, cluster[3].holdfast("log", "find", "--since", since, "--format", "json").out.splitlines())
+    (found,) = map(
+        json.loads, cluster[3].holdfast("log", "find", "--since", since, "--format", "json").out.splitlines()
+    )
     assert cluster[2].sql(f"SHOW BINLOG EVENTS IN '{file}' LIMIT 2000, 5") == events
     if source.is_mariadb:
         position = f"SELECT BINLOG_GTID_POS('{file}', {found['position']})"
@@ -229,10 +250,11 @@ def test_a_dead_archive_keeps_files_until_a_disk_fills_and_never_stops_commits(w
     s3.proxy.mend()
     wait_until(lambda: replica.replica_status()["Last_IO_Errno"] in (1236, 13114))  # MySQL wraps the first
     leave_one_local_file(cluster, source)
-    assert states(small)[:archived + 1] == ["archived"] * archived + ["lost"] and states(small)[-2] == "archived"
+    assert states(small)[: archived + 1] == ["archived"] * archived + ["lost"] and states(small)[-2] == "archived"
 
 
 # ---- speed: run it on a quiet machine, with an optimized build and -s
+
 
 def read_by_gtid(node, source, have, size):
     """Asks for the binlog as a replica that has `have`. Returns the seconds until `size` bytes have come."""
@@ -244,7 +266,7 @@ def read_by_gtid(node, source, have, size):
         else:
             server, last = have.split(":")[0], int(have.split("-")[-1])
             gtids = struct.pack("<Q16sQQQ", 1, uuid.UUID(server).bytes, 1, 1, last + 1)
-            command = struct.pack("<BHIIQI", 0x1e, 4, random.randrange(1000, 1 << 30), 0, 4, len(gtids)) + gtids
+            command = struct.pack("<BHIIQI", 0x1E, 4, random.randrange(1000, 1 << 30), 0, 4, len(gtids)) + gtids
         socket, room, began = session.connection._sock, bytearray(1 << 20), now()
         socket.sendall(struct.pack("<I", len(command)) + command)
         while size > 0:
@@ -297,8 +319,10 @@ def test_ten_thousand_archived_files_are_entered_and_read_fast(world):
         speeds.append(megabytes / read_by_gtid(node, source, small, megabytes * 1000000))
     empty_cache()
     rate = files / read_by_gtid(node, source, up_to(10), int(small_bytes * 0.9)) * 0.9
-    world.note(f"the first event came after {min(waits):.3f} to {max(waits):.3f} s; reading on: "
-               f"{', '.join(f'{speed:.0f}' for speed in speeds)} MB/s, and {rate:.0f} small files a second")
+    world.note(
+        f"the first event came after {min(waits):.3f} to {max(waits):.3f} s; reading on: "
+        f"{', '.join(f'{speed:.0f}' for speed in speeds)} MB/s, and {rate:.0f} small files a second"
+    )
     assert max(waits) <= limit(2) and 1 / sorted(speeds)[1] <= limit(1 / 100)
 
 
@@ -306,6 +330,20 @@ def test_ten_thousand_archived_files_are_entered_and_read_fast(world):
 def test_a_downloader_ends_if_its_node_died_while_starting_it(world):
     nodes_end, output = os.pipe()
     os.close(nodes_end)
-    subprocess.run([built("holdfast"), "--unattended", "archive", "pull", f"file://{world.dir}", "--data-dir", world.dir,
-                    "--cache-size", "256M"], stdout=output, timeout=limit(5), check=True)
+    subprocess.run(
+        [
+            built("holdfast"),
+            "--unattended",
+            "archive",
+            "pull",
+            f"file://{world.dir}",
+            "--data-dir",
+            world.dir,
+            "--cache-size",
+            "256M",
+        ],
+        stdout=output,
+        timeout=limit(5),
+        check=True,
+    )
     os.close(output)

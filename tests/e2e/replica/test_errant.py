@@ -1,4 +1,5 @@
 """Errant transactions: those that change no data are filled in, and a node refuses what the source refuses."""
+
 from harness import BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, flavours, wait_for, wait_until
 
 HARMLESS = "FLUSH TABLES; /* nightly */ analyze table hf_load.commits; FLUSH PRIVILEGES"
@@ -71,7 +72,9 @@ def test_mariadb_finds_errant_transactions_in_any_of_its_files(protected):
 @flavours(full=BOTH, soak=MANAGEABLE)
 def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
     cluster = topology.cluster
-    topology.waive("gtid_strict_mode")  # or the check that follows the switchover may enable it again, after the unmanage
+    topology.waive(
+        "gtid_strict_mode"
+    )  # or the check that follows the switchover may enable it again, after the unmanage
     cluster.add_user("repl")
     topology.switch(topology.heir)
     source, former = topology.source, topology.third
@@ -84,8 +87,12 @@ def test_a_node_refuses_a_replica_only_if_the_source_does(topology):
         former.replicate_from(upstream, tls=False)
         row = next(topology.ledger.ids)
         source.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')")
-        wait_until(lambda: former.sql(f"SELECT 1 FROM hf_load.commits WHERE id = {row}")
-                   or former.replica_status()["Last_IO_Errno"] in (1236, 13114))
+        wait_until(
+            lambda: (
+                former.sql(f"SELECT 1 FROM hf_load.commits WHERE id = {row}")
+                or former.replica_status()["Last_IO_Errno"] in (1236, 13114)
+            )
+        )
         return former.replicates()
 
     def check(served):

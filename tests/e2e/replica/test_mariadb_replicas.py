@@ -1,4 +1,5 @@
 """Requests that only MariaDB's replicas send, and what such a replica does if its node dies in a statement."""
+
 from pathlib import Path
 
 from harness import MARIADB, MARIADB_11, PASSWORD, Pair, flavours, holds_for, wait_for, wait_until
@@ -27,9 +28,11 @@ def test_until_a_diverged_replica_and_strict_mode_work_as_with_a_source(world):
     def rows():
         return replica.value("SELECT GROUP_CONCAT(id ORDER BY id) FROM hf_old.t")
 
-    replica.sql(f"CHANGE MASTER TO MASTER_HOST = '{node.host}', MASTER_PORT = {node.port}, MASTER_USER = 'repl', "
-                f"MASTER_PASSWORD = '{PASSWORD}', MASTER_CONNECT_RETRY = 1, MASTER_USE_GTID = slave_pos; "
-                f"START SLAVE UNTIL master_gtid_pos = '{until}'")
+    replica.sql(
+        f"CHANGE MASTER TO MASTER_HOST = '{node.host}', MASTER_PORT = {node.port}, MASTER_USER = 'repl', "
+        f"MASTER_PASSWORD = '{PASSWORD}', MASTER_CONNECT_RETRY = 1, MASTER_USE_GTID = slave_pos; "
+        f"START SLAVE UNTIL master_gtid_pos = '{until}'"
+    )
     wait_for(lambda: [replica.replica_status()[f"Replica_{thread}_Running"] for thread in ("IO", "SQL")], ["No", "No"])
     assert rows() == "1,2,3,4,5"
     replica.sql("START SLAVE")
@@ -37,18 +40,26 @@ def test_until_a_diverged_replica_and_strict_mode_work_as_with_a_source(world):
 
     # The replica writes a transaction with a number that the source has used too.
     other_domain = f"7-{source.port}-1"
-    replica.sql(f"STOP SLAVE; SET GLOBAL gtid_slave_pos = '{early},{other_domain}'; DELETE FROM hf_old.t WHERE id > 3; "
-                f"SET SESSION gtid_seq_no = {until.split('-')[2]}; INSERT INTO hf_old.t VALUES (99); "
-                "CHANGE MASTER TO MASTER_USE_GTID = current_pos; START SLAVE")
+    replica.sql(
+        f"STOP SLAVE; SET GLOBAL gtid_slave_pos = '{early},{other_domain}'; DELETE FROM hf_old.t WHERE id > 3; "
+        f"SET SESSION gtid_seq_no = {until.split('-')[2]}; INSERT INTO hf_old.t VALUES (99); "
+        "CHANGE MASTER TO MASTER_USE_GTID = current_pos; START SLAVE"
+    )
     wait_io_error(replica, 1236, "which is not in the master's binlog")
 
     # Its position lies in a gap of the numbers.
     source.sql("SET SESSION gtid_seq_no = 1000; INSERT INTO hf_old.t VALUES (1000)")
     node.wait_files_equal(source)
-    replica.sql(f"STOP SLAVE; RESET MASTER; SET GLOBAL gtid_slave_pos = '0-{source.port}-500,{other_domain}'; "
-                "SET GLOBAL gtid_strict_mode = 1; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE")
-    wait_until(lambda: f"is missing the GTID 0-{source.port}-500 requested by the slave"
-               in replica.replica_status()["Last_IO_Error"])
+    replica.sql(
+        f"STOP SLAVE; RESET MASTER; SET GLOBAL gtid_slave_pos = '0-{source.port}-500,{other_domain}'; "
+        "SET GLOBAL gtid_strict_mode = 1; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE"
+    )
+    wait_until(
+        lambda: (
+            f"is missing the GTID 0-{source.port}-500 requested by the slave"
+            in replica.replica_status()["Last_IO_Error"]
+        )
+    )
     wait_io_error(replica, 1236)
     replica.sql("STOP SLAVE; SET GLOBAL gtid_strict_mode = 0; START SLAVE")
     wait_for(rows, "1,2,3,99,1000")

@@ -1,4 +1,5 @@
 """A replica skips transactions with its own server_id. So an old source that is restored from a backup may lack rows."""
+
 import shutil
 
 from harness import MARIADB, MARIADB_11, MYSQL, flavours, wait_for, wait_until
@@ -76,14 +77,19 @@ def test_an_old_source_with_a_newer_backup_is_a_candidate_after_one_comparison(t
     cluster, source = topology.cluster, topology.source
     source.pause()
     late_check = topology.world.start(*cluster.any().command("check", "--db-user", "ops"), log="late_check.log")
-    wait_until(lambda: f"pid={late_check.pid}," in topology.world.run("ss", "-tnp", "dport", f"= :{source.port}", quiet=True).out)
+    wait_until(
+        lambda: (
+            f"pid={late_check.pid}," in topology.world.run("ss", "-tnp", "dport", f"= :{source.port}", quiet=True).out
+        )
+    )
     late_check.pause()
     source.resume()
 
     # An old dump, loaded without RESET MASTER, leaves the binlog and sets the position back.
     position = server.value("SELECT @@gtid_slave_pos")
-    server.sql("STOP REPLICA; SET GLOBAL gtid_strict_mode = OFF; "
-               f"SET GLOBAL gtid_slave_pos = '0-{topology.source.port}-1'")
+    server.sql(
+        f"STOP REPLICA; SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = '0-{topology.source.port}-1'"
+    )
     topology.refused("would_skip_own", "rejoin", server)
 
     server.sql(f"RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}', gtid_strict_mode = ON")

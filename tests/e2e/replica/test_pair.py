@@ -1,10 +1,28 @@
 """A real source, one node and a real replica: every commit has an ACK, none is lost, and all kinds of events arrive."""
+
 import time
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, MYSQL_9_7, Pair, Reader,
-                     flavours, holds_for, printed, rounds, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    MYSQL_9_7,
+    Pair,
+    Reader,
+    flavours,
+    holds_for,
+    printed,
+    rounds,
+    wait_for,
+    wait_until,
+)
 from harness.events import Events
 from harness.tiers import tier_marks
 from harness.workload import write_workload
@@ -32,8 +50,10 @@ def test_every_commit_is_acknowledged_and_reaches_the_replica(world):
     def commit_250_rows(client):
         with source.connect() as session:
             for row in range(250):
-                session.sql(f"INSERT INTO hf_load.commits VALUES ({client * 1000 + row}, {client}, "
-                            f"REPEAT('some filler,', {1 + row % 100}))")
+                session.sql(
+                    f"INSERT INTO hf_load.commits VALUES ({client * 1000 + row}, {client}, "
+                    f"REPEAT('some filler,', {1 + row % 100}))"
+                )
 
     def eight_clients():
         for client in [world.background(commit_250_rows, number) for number in range(8)]:
@@ -98,19 +118,22 @@ def replicas_of(source, by, **tiers):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("source_flavour, flavour, by", [
-    *replicas_of(MYSQL_9_7, "gtid", soak=MYSQL_9_7),
-    *replicas_of(MYSQL_9_7, "file", full=MARIADB, soak=[MYSQL_9_7, MARIADB_11]),
-    *replicas_of(MYSQL_8_4, "gtid", full=MYSQL_8_4, soak=MYSQL_9_7),
-    *replicas_of(MYSQL_8_0, "gtid", soak=MYSQL_8_4),
-    *replicas_of(MYSQL_8_0, "file", soak=[MARIADB_11, MYSQL_8_4]),
-    *replicas_of(MYSQL_5_7, "gtid", full=MYSQL_8_0, soak=MYSQL_5_7),
-    *replicas_of(MYSQL_5_7, "file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
-    *replicas_of(MARIADB, "gtid", soak=[MARIADB, MARIADB_11]),
-    *replicas_of(MARIADB, "file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
-    *replicas_of(MARIADB_11, "gtid", full=MARIADB, soak=MARIADB_11),
-    *replicas_of(MARIADB_11, "file", soak=[MARIADB, MARIADB_11]),
-])
+@pytest.mark.parametrize(
+    "source_flavour, flavour, by",
+    [
+        *replicas_of(MYSQL_9_7, "gtid", soak=MYSQL_9_7),
+        *replicas_of(MYSQL_9_7, "file", full=MARIADB, soak=[MYSQL_9_7, MARIADB_11]),
+        *replicas_of(MYSQL_8_4, "gtid", full=MYSQL_8_4, soak=MYSQL_9_7),
+        *replicas_of(MYSQL_8_0, "gtid", soak=MYSQL_8_4),
+        *replicas_of(MYSQL_8_0, "file", soak=[MARIADB_11, MYSQL_8_4]),
+        *replicas_of(MYSQL_5_7, "gtid", full=MYSQL_8_0, soak=MYSQL_5_7),
+        *replicas_of(MYSQL_5_7, "file", soak=[MYSQL_8_0, MYSQL_5_7, MARIADB, MARIADB_11]),
+        *replicas_of(MARIADB, "gtid", soak=[MARIADB, MARIADB_11]),
+        *replicas_of(MARIADB, "file", full=MYSQL_5_7, soak=[MARIADB, MARIADB_11]),
+        *replicas_of(MARIADB_11, "gtid", full=MARIADB, soak=MARIADB_11),
+        *replicas_of(MARIADB_11, "file", soak=[MARIADB, MARIADB_11]),
+    ],
+)
 def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, source_flavour, flavour, by):
     """By file, the replica starts in the middle of one, and without TLS. By GTID, it asks for semi-sync."""
     events = Events(world, source_flavour, flavour)
@@ -118,8 +141,9 @@ def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, 
     if source.is_mariadb and not events.same_kind:  # with GTIDs, MySQL cannot apply what has none of its own kind
         options += ["--gtid-mode=OFF", "--enforce-gtid-consistency=OFF"]
     replica = world.server("replica", options=options)
-    source.sql("CREATE DATABASE old; CREATE TABLE old.t (id INT); FLUSH LOGS; INSERT INTO old.t VALUES (1); "
-               "DROP DATABASE old")
+    source.sql(
+        "CREATE DATABASE old; CREATE TABLE old.t (id INT); FLUSH LOGS; INSERT INTO old.t VALUES (1); DROP DATABASE old"
+    )
     skipped, start = source.gtids(), source.position()
 
     source.enable_semi_sync()
@@ -160,7 +184,8 @@ def test_every_kind_of_event_arrives_although_each_of_the_three_restarts(world, 
     wait_for(lambda: [source.semi_sync()[name] for name in ("clients", "no_tx", "no_times", "status")], [1, 0, 0, "ON"])
     if events.same_kind and by == "file" and not source.is_mariadb:
         assert replica.gtids() == source.value(
-            f"SELECT REPLACE(GTID_SUBTRACT(@@GLOBAL.gtid_executed, '{skipped}'), '\\n', '')")
+            f"SELECT REPLACE(GTID_SUBTRACT(@@GLOBAL.gtid_executed, '{skipped}'), '\\n', '')"
+        )
     elif events.same_kind:
         assert replica.gtids() == source.gtids()
 
@@ -171,9 +196,11 @@ def test_a_replica_needs_only_another_host_and_port(world):
     for user in ("repl", "follower"):
         source.add_user(user, logged=False)
     replica = world.replica(source)
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, item VARCHAR(40)); "
-               "INSERT INTO shop.orders VALUES (1, 'umbrella'); FLUSH LOGS; "
-               "INSERT INTO shop.orders VALUES (2, 'boots')")
+    source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT NOT NULL PRIMARY KEY, item VARCHAR(40)); "
+        "INSERT INTO shop.orders VALUES (1, 'umbrella'); FLUSH LOGS; "
+        "INSERT INTO shop.orders VALUES (2, 'boots')"
+    )
     replica.catch_up(source)
     cluster = world.cluster(1, {"log": {"level": "debug"}})
     node = cluster[1]
@@ -184,7 +211,9 @@ def test_a_replica_needs_only_another_host_and_port(world):
     source.sql("INSERT INTO shop.orders VALUES (3, 'lantern'), (4, 'rope'), (5, 'compass')")
     node.wait_files_equal(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 2
-    Reader(node, {"node1": node.host, "3307": node.port}).follow(printed("replicas.md", "### Attach a replica manually"), replica)
+    Reader(node, {"node1": node.host, "3307": node.port}).follow(
+        printed("replicas.md", "### Attach a replica manually"), replica
+    )
     replica.catch_up(source)
     assert replica.value("SELECT COUNT(*) FROM shop.orders") == 5 and replica.content() == source.content()
 

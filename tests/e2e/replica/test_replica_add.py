@@ -1,4 +1,5 @@
 """`holdfast replica add`: a new replica, and the rebuild of a server that has diverged."""
+
 import json
 import os
 import re
@@ -6,8 +7,25 @@ import signal
 from pathlib import Path
 
 import pytest
-from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, SqlError,
-                     Topology, check_refusal, flavours, holds_for, limit, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    PASSWORD,
+    SqlError,
+    Topology,
+    check_refusal,
+    flavours,
+    holds_for,
+    limit,
+    wait_for,
+    wait_until,
+)
 from harness.cable import Fault
 from status.test_json import differences, promised
 
@@ -58,9 +76,12 @@ class Site:
 
     def fill(self):
         """About 16 MB, so that a copy can be interrupted."""
-        self.source.sql("CREATE TABLE shop.big (id INT AUTO_INCREMENT PRIMARY KEY, filler TEXT); "
-                        "INSERT INTO shop.big (filler) VALUES (REPEAT('x', 4000));"
-                        + "INSERT INTO shop.big (filler) SELECT filler FROM shop.big;" * 12)
+        self.source.sql(
+            "CREATE TABLE shop.big (id INT AUTO_INCREMENT PRIMARY KEY, filler TEXT); "
+            "INSERT INTO shop.big (filler) VALUES (REPEAT('x', 4000));"
+            + "INSERT INTO shop.big (filler) SELECT filler FROM shop.big;"
+            * 12
+        )
 
 
 def empty_server(world, name, **options):
@@ -93,9 +114,11 @@ def add(cluster, server, *more, status=0):
 
 def traces(server):
     """All that a copy might leave behind."""
-    return (server.sql("SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'"),
-            server.sql("SELECT User, Host FROM mysql.user ORDER BY 1, 2"),
-            server.sql("SHOW GLOBAL VARIABLES LIKE '%read_only'"))
+    return (
+        server.sql("SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'"),
+        server.sql("SELECT User, Host FROM mysql.user ORDER BY 1, 2"),
+        server.sql("SHOW GLOBAL VARIABLES LIKE '%read_only'"),
+    )
 
 
 def check_is_copy(replica, source):
@@ -131,11 +154,12 @@ def test_under_load_an_empty_server_becomes_a_replica_and_one_that_has_diverged_
         assert f"Copy {first.address} to" in add(cluster, second)
         assert traces(first) == of_donor and first.replicates()
 
-        second.locally("SET sql_log_bin = 1; CREATE DATABASE stray; CREATE TABLE stray.t (id INT); "
-                       "DELETE FROM shop.orders; CREATE USER intruder")
+        second.locally(
+            "SET sql_log_bin = 1; CREATE DATABASE stray; CREATE TABLE stray.t (id INT); "
+            "DELETE FROM shop.orders; CREATE USER intruder"
+        )
         cluster.refused("not_empty", *words(second))
-        cluster.refused("not_confirmed: stray \\(1 table\\)",
-                        *words(second, "--replace"))
+        cluster.refused("not_confirmed: stray \\(1 table\\)", *words(second, "--replace"))
         assert second.sql("SHOW TABLES FROM stray")
         cluster.refused("loss_not_accepted", *words(second, "--replace", "--yes"))
         add(cluster, second, "--replace", "--yes", "--accept-data-loss=test")
@@ -168,8 +192,14 @@ def test_neither_the_source_nor_a_doubtful_server_takes_part(world):
     new.sql(f"SET GLOBAL server_id = {new.port}")
 
     def set_filter(server, tables):
-        server.sql("STOP REPLICA; " + (f"SET GLOBAL replicate_ignore_table = '{tables}'" if server.is_mariadb else
-                                       f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})"))
+        server.sql(
+            "STOP REPLICA; "
+            + (
+                f"SET GLOBAL replicate_ignore_table = '{tables}'"
+                if server.is_mariadb
+                else f"CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ({tables})"
+            )
+        )
 
     set_filter(new, "shop.ticks")
     cluster.refused("replication_filters", *words(new))
@@ -245,9 +275,10 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
     site.cluster.refused("not_empty", *words(new, "--from", site.source))
     for command in ("replica", "move"), ("replica", "set", "--candidate"):
         site.cluster.refused("not_built|rejoined", *command, new.address, "--db-user", "ops")
-    said = add(site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test",
-               "--format", "json")
-    assert not list(differences(json.loads(said[said.index("{"):]), list(promised("replica add"))))
+    said = add(
+        site.cluster, new, "--from", site.source, "--replace", "--yes", "--accept-data-loss=test", "--format", "json"
+    )
+    assert not list(differences(json.loads(said[said.index("{") :]), list(promised("replica add"))))
     check_is_copy(new, site.source)
 
 
@@ -255,8 +286,10 @@ def test_the_proof_finds_a_donor_that_differs_silently(world):
 def test_the_proof_finds_a_missing_role_and_another_donor_can_be_named_after_a_complete_copy(world):
     site = Site(world)
     cluster, source = site.cluster, site.source
-    source.sql("CREATE ROLE reader; GRANT reader TO clerk; GRANT EXECUTE ON PROCEDURE shop.forget TO clerk; "
-               + ("SET DEFAULT ROLE reader FOR clerk" if source.is_mariadb else "SET DEFAULT ROLE reader TO clerk"))
+    source.sql(
+        "CREATE ROLE reader; GRANT reader TO clerk; GRANT EXECUTE ON PROCEDURE shop.forget TO clerk; "
+        + ("SET DEFAULT ROLE reader FOR clerk" if source.is_mariadb else "SET DEFAULT ROLE reader TO clerk")
+    )
     copy = site.replica("db2")
     copy.locally("REVOKE reader FROM clerk")
     for more, status in ([], 1), (["--replace", "--from", source, "--yes"], 0):
@@ -269,8 +302,10 @@ def test_the_proof_finds_a_missing_role_and_another_donor_can_be_named_after_a_c
 def test_tables_that_are_not_innodb_are_copied_only_from_a_replica(world):
     site = Site(world)
     source = site.source
-    source.sql("CREATE TABLE shop.notes (id INT AUTO_INCREMENT PRIMARY KEY) ENGINE=MyISAM; "
-               "CREATE EVENT shop.note ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.notes VALUES (), ()")
+    source.sql(
+        "CREATE TABLE shop.notes (id INT AUTO_INCREMENT PRIMARY KEY) ENGINE=MyISAM; "
+        "CREATE EVENT shop.note ON SCHEDULE EVERY 1 SECOND DO INSERT INTO shop.notes VALUES (), ()"
+    )
     new = site.empty_server("db3")
     site.cluster.refused("not_innodb", *words(new, "--yes"))
     source.sql("CREATE TABLE shop.cache (id INT) ENGINE=MEMORY")
@@ -313,7 +348,8 @@ def slow_down(world, cluster, server):
         return slow_down_dump(world, server)
     lock = cluster.lock_name("clone")
     return lambda: server.sql(
-        f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('{lock}') AND TIME > 1")
+        f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK('{lock}') AND TIME > 1"
+    )
 
 
 @flavours(full=BOTH, soak=ALL)
@@ -322,8 +358,10 @@ def test_an_interrupted_copy_can_be_repeated_and_leaves_nothing_behind(world):
     site = Site(world)
     cluster = site.cluster
     site.fill()
-    donor, new = site.replica("db2"), site.empty_server("db3", config="loose_clone_max_data_bandwidth = 1",
-                                                        options=["--performance-schema=ON"])
+    donor, new = (
+        site.replica("db2"),
+        site.empty_server("db3", config="loose_clone_max_data_bandwidth = 1", options=["--performance-schema=ON"]),
+    )
     donor.catch_up(site.source)
     before = traces(donor)
     new.config.write_text(new.config.read_text() + "\nevent_scheduler = OFF\n")
@@ -435,7 +473,7 @@ def test_an_old_source_whose_rewind_was_refused_is_rebuilt_as_the_problem_says(w
     topology.heir.catch_up(topology.source)
     old.start(wait=False)
     assert old.process.wait() == 1
-    problem, = [each for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
+    (problem,) = [each for each in cluster.json("status")["problems"] if each["kind"] == "server_refused"]
     assert f"holdfast replica add {old.address} --replace" in str(problem) and "gate override" in str(problem)
     world.run(*old.gate_command("override"))
     old.start()
@@ -500,8 +538,10 @@ def test_a_dump_does_not_make_writers_wait_for_a_report(world):
 def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
     topology = Topology(world, gates=True).prepare()
     source, donor, new = topology.source, topology.heir, topology.third
-    source.sql("CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
-               + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8)
+    source.sql(
+        "CREATE TABLE hf_load.plain (t LONGTEXT) ENGINE=MyISAM; "
+        + "INSERT INTO hf_load.plain VALUES (REPEAT('x', 1000000));" * 8
+    )
     donor.catch_up(source)
     topology.cluster.holdfast("replica", "remove", new.address)
     topology.ops("manage", "--auto", donor)
@@ -522,14 +562,19 @@ def test_a_failover_ends_the_dump_that_has_locked_the_only_candidate(world):
 def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
     site = Site(world)
     source = site.source
-    source.sql("CREATE TABLE shop.wide (id INT); INSERT INTO shop.wide VALUES ();"
-               + "INSERT INTO shop.wide SELECT NULL FROM shop.wide;" * 18 + "ALTER TABLE shop.wide "
-               + ", ".join(f"ADD c{i} DOUBLE DEFAULT 1" for i in range(800)) + "; ANALYZE TABLE shop.wide")
+    source.sql(
+        "CREATE TABLE shop.wide (id INT); INSERT INTO shop.wide VALUES ();"
+        + "INSERT INTO shop.wide SELECT NULL FROM shop.wide;" * 18
+        + "ALTER TABLE shop.wide "
+        + ", ".join(f"ADD c{i} DOUBLE DEFAULT 1" for i in range(800))
+        + "; ANALYZE TABLE shop.wide"
+    )
     replica = site.replica("db2")
     site.cluster.any().sql(f"ALTER SERVER {replica.port} SET unfinished_work = 4")  # the copy is complete
     command = start_add(site.cluster, replica)
-    wait_until(lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%SUM(CRC32%c0%' "
-                                  "AND TIME > 1"))
+    wait_until(
+        lambda: source.sql("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE '%SUM(CRC32%c0%' AND TIME > 1")
+    )
     source.sql("ALTER TABLE shop.wide COMMENT 'waits'", timeout=limit(4))
     assert command.wait(280) == 0, command.output  # the scan is repeated
     assert replica.replicates()
@@ -539,8 +584,10 @@ def test_the_checksum_of_a_large_table_gives_way_to_ddl_on_the_source(world):
 def test_a_clone_that_is_stuck_behind_the_donors_appliers_is_repeated(world):
     """CLONE waits for a prepared transaction, which waits for its turn to commit."""
     site = Site(world)
-    donor, new = site.replica("db2"), site.empty_server("db3", config="loose_clone_max_data_bandwidth = 8",
-                                                        options=["--performance-schema=ON"])
+    donor, new = (
+        site.replica("db2"),
+        site.empty_server("db3", config="loose_clone_max_data_bandwidth = 8", options=["--performance-schema=ON"]),
+    )
     site.source.sql("SET GLOBAL event_scheduler = OFF")
     site.fill()
     donor.catch_up(site.source)

@@ -1,12 +1,28 @@
 """`holdfast replica move`, and the offer of `source protect` to run it."""
+
 import os
 import pty
 import re
 import signal
 
 import pytest
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, PASSWORD, flavours, limit, now,
-                     holds_for, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    OLDER,
+    PASSWORD,
+    flavours,
+    limit,
+    now,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 
 
 class Shop:
@@ -76,9 +92,15 @@ def test_two_commands_protect_a_busy_source_with_semi_sync_replicas_and_a_delaye
     source, (*semi_sync, delayed) = shop.source, shop.replicas
     make_semi_sync(source, *semi_sync)
     change(delayed, "SOURCE_DELAY=600")
-    delayed.sql("STOP REPLICA; " + ("SET GLOBAL replicate_wild_ignore_table = 'scratch.%'" if source.is_mariadb else
-                                    "CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ('scratch.%')")
-                + "; START REPLICA")
+    delayed.sql(
+        "STOP REPLICA; "
+        + (
+            "SET GLOBAL replicate_wild_ignore_table = 'scratch.%'"
+            if source.is_mariadb
+            else "CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ('scratch.%')"
+        )
+        + "; START REPLICA"
+    )
     with world.load(source):
         began = now()
         first = shop.protect(check=False)
@@ -118,7 +140,7 @@ def test_two_commands_protect_a_busy_source_with_semi_sync_replicas_and_a_delaye
 @flavours(full=MARIADB, soak=BOTH)
 def test_protect_moves_the_replicas_of_an_idle_source_if_a_person_agrees(world):
     shop = Shop(world, nodes=3)
-    replica, = shop.replicas
+    (replica,) = shop.replicas
     make_semi_sync(shop.source, replica)
     plan = shop.cluster.json(*shop.words("source", "protect", shop.source, "--dry-run"))
     assert plan["replicas"] == [replica.address]
@@ -128,8 +150,9 @@ def test_protect_moves_the_replicas_of_an_idle_source_if_a_person_agrees(world):
     keyboard, terminal = pty.openpty()
     for end in keyboard, terminal:
         world.cleanup.callback(os.close, end)
-    protect = world.start(*shop.cluster.any().command(*shop.words("source", "protect", shop.source)),
-                          log="protect.log", stdin=terminal)
+    protect = world.start(
+        *shop.cluster.any().command(*shop.words("source", "protect", shop.source)), log="protect.log", stdin=terminal
+    )
     wait_until(lambda: "move them to the nodes?" in protect.output)
     os.write(keyboard, b"y\n")
     assert protect.wait() == 0 and "protected: yes" in protect.output
@@ -150,12 +173,21 @@ def test_a_move_respects_what_a_dba_has_set_up(world):
 
     replica.sql("STOP REPLICA")
     shop.refused("not_replicating", replica)
-    replica.sql("START REPLICA UNTIL " + ("master_gtid_pos = '0-1-999999'" if source.is_mariadb else
-                                          f"SQL_AFTER_GTIDS = '{source.gtids()[:36]}:999999'"))
+    replica.sql(
+        "START REPLICA UNTIL "
+        + (
+            "master_gtid_pos = '0-1-999999'"
+            if source.is_mariadb
+            else f"SQL_AFTER_GTIDS = '{source.gtids()[:36]}:999999'"
+        )
+    )
     shop.refused("replicates_until", replica)
     replica.sql("STOP REPLICA; START REPLICA")
-    replica.sql("CHANGE MASTER 'other' TO MASTER_HOST='127.0.0.1', MASTER_PORT=1" if source.is_mariadb else
-                "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=1 FOR CHANNEL 'other'")
+    replica.sql(
+        "CHANGE MASTER 'other' TO MASTER_HOST='127.0.0.1', MASTER_PORT=1"
+        if source.is_mariadb
+        else "CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT=1 FOR CHANNEL 'other'"
+    )
     shop.refused("several_channels", replica)
     replica.sql("RESET REPLICA " + ("'other' ALL" if source.is_mariadb else "ALL FOR CHANNEL 'other'"))
 
@@ -184,14 +216,23 @@ def test_a_replica_by_position_is_moved_only_if_its_gtids_are_complete(world):
     replica.catch_up(source)
     file, position, *_ = source.sql("SHOW BINARY LOG STATUS")[0]
     gtids = source.gtids()
-    change(replica, f"SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, "
-           + ("MASTER_USE_GTID=no" if source.is_mariadb else "SOURCE_AUTO_POSITION=0"))
+    change(
+        replica,
+        f"SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, "
+        + ("MASTER_USE_GTID=no" if source.is_mariadb else "SOURCE_AUTO_POSITION=0"),
+    )
 
     def set_gtids(text):
         """MariaDB corrects its GTIDs when it connects, so it gets a wrong password."""
-        replica.sql("STOP REPLICA; " + (
-            f"SET GLOBAL gtid_slave_pos = '{text}'; CHANGE MASTER TO MASTER_PASSWORD='wrong'" if source.is_mariadb else
-            f"RESET BINARY LOGS AND GTIDS; SET GLOBAL gtid_purged = '{text}'") + "; START REPLICA")
+        replica.sql(
+            "STOP REPLICA; "
+            + (
+                f"SET GLOBAL gtid_slave_pos = '{text}'; CHANGE MASTER TO MASTER_PASSWORD='wrong'"
+                if source.is_mariadb
+                else f"RESET BINARY LOGS AND GTIDS; SET GLOBAL gtid_purged = '{text}'"
+            )
+            + "; START REPLICA"
+        )
         wait_until(lambda: replica.replicates() or replica.replica_status()["Last_IO_Errno"])
 
     wait_until(replica.replicates)
@@ -260,7 +301,7 @@ def test_a_relay_log_that_nobody_else_has_is_not_lost(world):
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_replica_that_is_ahead_of_the_cluster_stays(world):
     shop = Shop(world)
-    replica, = shop.replicas
+    (replica,) = shop.replicas
     shop.protect()
     shop.cluster.holdfast(*shop.words("source", "release"))
     shop.check_replicates(replica)
@@ -293,12 +334,16 @@ def test_a_move_that_fails_goes_back_and_one_that_is_killed_can_be_repeated(worl
 
     def settings():
         status = replica.replica_status()
-        return ([status[name] for name in ("Source_Port", "Source_User", "Source_SSL_Allowed")],
-                replica.value(f"SELECT @@{ack_variable(replica)}"), shop.cluster.any().sql("SHOW USERS"))
+        return (
+            [status[name] for name in ("Source_Port", "Source_User", "Source_SSL_Allowed")],
+            replica.value(f"SELECT @@{ack_variable(replica)}"),
+            shop.cluster.any().sql("SHOW USERS"),
+        )
 
     def start_hanging_move():
-        move = world.start(*shop.cluster.any().command(*shop.words("replica", "move", replica, "--via", nowhere)),
-                           log="move.log")
+        move = world.start(
+            *shop.cluster.any().command(*shop.words("replica", "move", replica, "--via", nowhere)), log="move.log"
+        )
         wait_until(lambda: replica.replica_status()["Last_IO_Errno"])
         return move
 
@@ -354,8 +399,14 @@ def test_a_failed_move_does_not_cost_a_relay_log_that_the_source_has_purged(worl
     wait_for(lambda: replica.replica_status()["Source_Log_File"], newest)
     wait_until(lambda: source.sql(f"PURGE BINARY LOGS TO '{newest}'") or len(source.binlogs()) == 1)
 
-    shop.refused("not_confirmed" if source.is_mariadb else "timeout",
-                 replica, "--via", f"127.0.0.1:{world.port()}", "--wait", "2")
+    shop.refused(
+        "not_confirmed" if source.is_mariadb else "timeout",
+        replica,
+        "--via",
+        f"127.0.0.1:{world.port()}",
+        "--wait",
+        "2",
+    )
     wait_until(replica.replicates)
     holds_for(replica.replicates, 1)
     shop.move(replica, "--yes")
@@ -372,8 +423,9 @@ def test_a_moved_replica_restarts_with_semi_sync_in_its_configuration(world):
     shop.protect(check=False)
     shop.move(replica)
     # Whether a persisted OFF stops the receiver is a race in MySQL, so look at the cause too.
-    assert not replica.sql("SELECT * FROM performance_schema.persisted_variables "
-                           "WHERE VARIABLE_NAME REGEXP 'semi_sync_(replica|slave)'")
+    assert not replica.sql(
+        "SELECT * FROM performance_schema.persisted_variables WHERE VARIABLE_NAME REGEXP 'semi_sync_(replica|slave)'"
+    )
     replica.restart()
     replica.sql("START REPLICA")
     shop.check_replicates(replica)
@@ -385,8 +437,11 @@ def test_the_account_for_the_way_back_passes_a_strict_password_policy_and_does_n
     shop = Shop(world)
     source, [replica] = shop.source, shop.replicas
     source.validate_passwords()
-    source.sql("SET GLOBAL simple_password_check_other_characters = 5" if source.is_mariadb else
-               "SET GLOBAL validate_password_policy = STRONG, GLOBAL validate_password_special_char_count = 5")
+    source.sql(
+        "SET GLOBAL simple_password_check_other_characters = 5"
+        if source.is_mariadb
+        else "SET GLOBAL validate_password_policy = STRONG, GLOBAL validate_password_special_char_count = 5"
+    )
     shop.protect()
     shop.move(replica)
     shop.move(replica, "--to-source")
@@ -422,7 +477,9 @@ def test_a_replica_by_position_does_not_rejoin_with_a_gap_in_its_gtids(world):
     shop.commit()
     wait_until(replica.gtids)
     shop.cluster.refused("would_apply_twice", *shop.words("replica", "rejoin", replica))
-    shop.cluster.refused("would_apply_twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes"))
+    shop.cluster.refused(
+        "would_apply_twice", *shop.words("compensate", replica, "--via", shop.cluster[1].address, "--yes")
+    )
     assert replica.replicates() and not shop.is_below_a_node(replica)
 
     replica.sql(f"SET GLOBAL gtid_purged = '+{gtids}'")

@@ -1,17 +1,34 @@
 """Replicas do not depend on one node, and the cluster knows what they have applied."""
+
 import re
 import pytest
 
-from harness import (BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, SickDisk, Topology,
-                     check_times, flavours, holds_for, limit, now, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    SickDisk,
+    Topology,
+    check_times,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 
 LIST = "SELECT Port FROM mysql.replication_asynchronous_connection_failover ORDER BY Port"
 
 
 def node_of(cluster, replica):
     status = replica.replica_status()
-    return next((node for node in cluster if (node.host, node.port) == (status["Source_Host"], status["Source_Port"])),
-                None)
+    return next(
+        (node for node in cluster if (node.host, node.port) == (status["Source_Host"], status["Source_Port"])), None
+    )
 
 
 def seen(node, replica):
@@ -29,8 +46,11 @@ def problems(cluster, kind):
 
 def stranded(cluster):
     """The problem of a dead node names the replicas that it has stranded."""
-    return [problem for problem in cluster.json("status")["problems"]
-            if re.search("replicas? gets? nothing", problem["text"])]
+    return [
+        problem
+        for problem in cluster.json("status")["problems"]
+        if re.search("replicas? gets? nothing", problem["text"])
+    ]
 
 
 def connection_state(node, replica):
@@ -52,11 +72,15 @@ def seconds_until_each_reads(topology, since):
 
 
 def wait_readable(topology):
-    wait_until(lambda: all(ask(node, replica).status == 200
-                           for node in topology.cluster for replica in (topology.heir, topology.third)))
+    wait_until(
+        lambda: all(
+            ask(node, replica).status == 200 for node in topology.cluster for replica in (topology.heir, topology.third)
+        )
+    )
 
 
 # ---- a node is lost
+
 
 @pytest.mark.alone
 @flavours(default=MARIADB, full=MYSQL, soak=MYSQL_8_0)
@@ -74,8 +98,9 @@ def test_each_replica_reads_again_within_5_s_whichever_node_is_killed(world, top
         began, answers = now(), []
 
         def poll():
-            answers.extend(ask(node, each, f"?lag={limit(5):.0f}")[:2]
-                           for node in cluster if node.awake for each in replicas)
+            answers.extend(
+                ask(node, each, f"?lag={limit(5):.0f}")[:2] for node in cluster if node.awake for each in replicas
+            )
             return now() > began + 4
 
         poller = world.background(wait_until, poll)
@@ -140,23 +165,33 @@ def test_without_an_account_the_replicas_of_a_dead_node_stay_listed_and_are_name
     victim.kill()
 
     assert replica.address in wait_until(lambda: stranded(cluster))[0]["text"]
-    assert [(row["node_id"], row["connection"]["state"]) for row in cluster.json("server", "list")
-            if row["server_id"] == replica.port] == [(victim.id, "stranded")]
+    assert [
+        (row["node_id"], row["connection"]["state"])
+        for row in cluster.json("server", "list")
+        if row["server_id"] == replica.port
+    ] == [(victim.id, "stranded")]
     protected.ops("rejoin", replica)
     wait_for(lambda: stranded(cluster), [])
 
 
 # ---- what a move must not do
 
+
 @flavours(full=BOTH, soak=[MYSQL_5_7, MARIADB_11])
 def test_a_move_keeps_delay_and_filters_and_starts_no_stopped_thread(protected):
     cluster, delayed, stopped = protected.cluster, protected.heir, protected.third
     victim = node_of(cluster, delayed)
-    ignore = ("SET GLOBAL replicate_ignore_db = 'other'" if delayed.is_mariadb
-              else "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (other)")
+    ignore = (
+        "SET GLOBAL replicate_ignore_db = 'other'"
+        if delayed.is_mariadb
+        else "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (other)"
+    )
     delayed.sql(f"STOP REPLICA; {ignore}; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600; START REPLICA")
-    stopped.sql(f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {victim.port}"
-                + ", MASTER_USE_GTID = slave_pos" * stopped.is_mariadb + "; START REPLICA IO_THREAD")
+    stopped.sql(
+        f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_PORT = {victim.port}"
+        + ", MASTER_USE_GTID = slave_pos" * stopped.is_mariadb
+        + "; START REPLICA IO_THREAD"
+    )
     protected.load(protected.source)
     victim.kill()
 
@@ -209,8 +244,11 @@ def test_a_replica_is_not_moved_while_somebody_else_works_on_it(topology):
 
 # ---- the list of sources that version 0.4 gave to MySQL
 
+
 def give_list(replica, ports, weight=47):
-    replica.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_RETRY_COUNT = 2, SOURCE_CONNECTION_AUTO_FAILOVER = 1")
+    replica.sql(
+        "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_RETRY_COUNT = 2, SOURCE_CONNECTION_AUTO_FAILOVER = 1"
+    )
     for port in ports:
         replica.sql(f"SELECT asynchronous_connection_failover_add_source('', '127.0.0.1', {port}, '', {weight})")
     replica.sql("START REPLICA")
@@ -256,6 +294,7 @@ def test_without_an_account_a_move_or_a_rejoin_removes_an_old_list_of_nodes(prot
 
 # ---- what is applied
 
+
 @flavours(full=BOTH)
 def test_the_lag_is_that_of_what_is_applied(world, protected):
     cluster, replica, other = protected.cluster, protected.heir, protected.third
@@ -276,8 +315,18 @@ def test_the_lag_is_that_of_what_is_applied(world, protected):
     [stopped] = problems(cluster, "replica_stopped")
     assert stopped["subject"] == replica.address
     assert "intentionally" in stopped["action"] and "START REPLICA" not in stopped["action"]
-    assert f'holdfast_replica_delay_seconds{{address="{other.address}",replica="{other.port}"}} 600' in node.get("/metrics").text
-    assert float(re.search(rf'holdfast_replica_lag_seconds{{.*,replica="{replica.port}"}} (\S+)', node.get("/metrics").text)[1]) > 6
+    assert (
+        f'holdfast_replica_delay_seconds{{address="{other.address}",replica="{other.port}"}} 600'
+        in node.get("/metrics").text
+    )
+    assert (
+        float(
+            re.search(rf'holdfast_replica_lag_seconds{{.*,replica="{replica.port}"}} (\S+)', node.get("/metrics").text)[
+                1
+            ]
+        )
+        > 6
+    )
     assert min(seen(node, each)["connection"]["lag_seconds"] for each in (replica, other)) > 6
     text = node.holdfast("server", "list").out
     assert "delayed by 600 s" in text and "applier stopped" in text

@@ -4,6 +4,7 @@ Clients run random statements while nodes are killed. One of the source's replic
 binlog on, and is then promoted. The old source is lost, or comes back as a replica and is promoted next.
 HOLDFAST_SEED repeats the choices of a run, but not its timing.
 """
+
 import itertools
 import os
 import random
@@ -50,57 +51,92 @@ def random_statements(rng, client, own_domain, count=150):
         return f"INSERT INTO i (id, n, v) VALUES {row()} ON DUPLICATE KEY UPDATE n = n + 1"
 
     def change():
-        return rng.choice([f"UPDATE i SET n = n + {r(9)} WHERE id BETWEEN {r(300)} AND {r(300)}",
-                           f"DELETE FROM i WHERE id = {r(300)}"])
+        return rng.choice(
+            [
+                f"UPDATE i SET n = n + {r(9)} WHERE id BETWEEN {r(300)} AND {r(300)}",
+                f"DELETE FROM i WHERE id = {r(300)}",
+            ]
+        )
 
     def table_ddl():
-        return rng.choice([
-            f"ALTER TABLE i ADD COLUMN c{r(4)} INT DEFAULT {r(9)}", f"ALTER TABLE i DROP COLUMN c{r(4)}",
-            f"CREATE TABLE IF NOT EXISTS d{r(4)} LIKE {rng.choice('im')}", f"DROP TABLE IF EXISTS d{r(4)}",
-            f"CREATE TABLE s{r(3)} AS SELECT id, n FROM i"])
+        return rng.choice(
+            [
+                f"ALTER TABLE i ADD COLUMN c{r(4)} INT DEFAULT {r(9)}",
+                f"ALTER TABLE i DROP COLUMN c{r(4)}",
+                f"CREATE TABLE IF NOT EXISTS d{r(4)} LIKE {rng.choice('im')}",
+                f"DROP TABLE IF EXISTS d{r(4)}",
+                f"CREATE TABLE s{r(3)} AS SELECT id, n FROM i",
+            ]
+        )
 
     def other_ddl():
-        return rng.choice([
-            "RENAME TABLE s0 TO s1", f"DROP TABLE IF EXISTS s{r(3)}", "TRUNCATE TABLE k",
-            f"CREATE INDEX x{r(3)} ON i (n)", f"DROP INDEX x{r(3)} ON i",
-            f"CREATE OR REPLACE VIEW o AS SELECT id, n FROM i WHERE n > {r(500)}",
-            f"DROP TRIGGER IF EXISTS t; CREATE TRIGGER t BEFORE INSERT ON i FOR EACH ROW SET NEW.n = NEW.n + {r(5)}",
-            "DROP PROCEDURE IF EXISTS p; CREATE PROCEDURE p() UPDATE i SET n = n + 1 WHERE id < 50", "CALL p()",
-            f"CREATE DATABASE {schema}_{r(2)}; CREATE TABLE {schema}_0.t (a INT); "
-            f"INSERT INTO {schema}_0.t VALUES ({r(99)})", f"DROP DATABASE {schema}_{r(2)}"])
+        return rng.choice(
+            [
+                "RENAME TABLE s0 TO s1",
+                f"DROP TABLE IF EXISTS s{r(3)}",
+                "TRUNCATE TABLE k",
+                f"CREATE INDEX x{r(3)} ON i (n)",
+                f"DROP INDEX x{r(3)} ON i",
+                f"CREATE OR REPLACE VIEW o AS SELECT id, n FROM i WHERE n > {r(500)}",
+                f"DROP TRIGGER IF EXISTS t; CREATE TRIGGER t BEFORE INSERT ON i FOR EACH ROW SET NEW.n = NEW.n + {r(5)}",
+                "DROP PROCEDURE IF EXISTS p; CREATE PROCEDURE p() UPDATE i SET n = n + 1 WHERE id < 50",
+                "CALL p()",
+                f"CREATE DATABASE {schema}_{r(2)}; CREATE TABLE {schema}_0.t (a INT); "
+                f"INSERT INTO {schema}_0.t VALUES ({r(99)})",
+                f"DROP DATABASE {schema}_{r(2)}",
+            ]
+        )
 
     def account():
         user = f"u{client}_{r(3)}"
-        return (f"DROP USER IF EXISTS {user}; CREATE USER {user} IDENTIFIED BY 'p{r(99)}'; "
-                f"GRANT SELECT{', INSERT' * r(2)} ON {schema}.* TO {user}")
+        return (
+            f"DROP USER IF EXISTS {user}; CREATE USER {user} IDENTIFIED BY 'p{r(99)}'; "
+            f"GRANT SELECT{', INSERT' * r(2)} ON {schema}.* TO {user}"
+        )
 
     def xa():
         xid = f"'{client}-{next(xids)}'"
-        end = rng.choice([f"XA COMMIT {xid} ONE PHASE", f"XA PREPARE {xid}; XA COMMIT {xid}",
-                          f"XA PREPARE {xid}; XA ROLLBACK {xid}"])
+        end = rng.choice(
+            [f"XA COMMIT {xid} ONE PHASE", f"XA PREPARE {xid}; XA COMMIT {xid}", f"XA PREPARE {xid}; XA ROLLBACK {xid}"]
+        )
         return f"XA START {xid}; {put()}; XA END {xid}; {end}"
 
     weights = {
-        put: 35, change: 10, table_ddl: 7, other_ddl: 6, xa: 4, account: 3,
-        lambda: (f"BEGIN; {put()}; {change()}; SAVEPOINT a; {put()}; ROLLBACK TO a; {change()}; "
-                 f"{'COMMIT' if r(5) else 'ROLLBACK'}"): 8,
+        put: 35,
+        change: 10,
+        table_ddl: 7,
+        other_ddl: 6,
+        xa: 4,
+        account: 3,
+        lambda: (
+            f"BEGIN; {put()}; {change()}; SAVEPOINT a; {put()}; ROLLBACK TO a; {change()}; "
+            f"{'COMMIT' if r(5) else 'ROLLBACK'}"
+        ): 8,
         lambda: f"REPLACE INTO m VALUES {row()}": 7,
         lambda: f"DELETE FROM m WHERE id = {r(300)}": 3,
         lambda: f"INSERT INTO k VALUES ({r(9)}, {r(9)}), (1, 2)": 5,
         lambda: f"UPDATE k SET b = b + 1 WHERE a = {r(9)}": 3,
         lambda: f"SET binlog_format = {rng.choice(['ROW', 'MIXED', 'STATEMENT'])}": 3,
-        lambda: (f"CREATE TEMPORARY TABLE z (id INT PRIMARY KEY, n INT); INSERT INTO z VALUES ({r(300)}, 1); "
-                 "INSERT IGNORE INTO i (id, n) SELECT id, n FROM z; DROP TEMPORARY TABLE z"): 3,
+        lambda: (
+            f"CREATE TEMPORARY TABLE z (id INT PRIMARY KEY, n INT); INSERT INTO z VALUES ({r(300)}, 1); "
+            "INSERT IGNORE INTO i (id, n) SELECT id, n FROM z; DROP TEMPORARY TABLE z"
+        ): 3,
         lambda: "FLUSH LOGS": 1,
         lambda: f"REPLACE INTO l VALUES ({r(5)}, REPEAT('large', {r(400000)}))": 2,
     }
-    return "".join(f"{statement};\n" for statement in [
-        f"CREATE DATABASE IF NOT EXISTS {schema}", f"USE {schema}", *[f"SET gtid_domain_id = {client}"] * own_domain,
-        "CREATE TABLE IF NOT EXISTS i (id INT PRIMARY KEY, n INT, v LONGTEXT) ENGINE=InnoDB",
-        "CREATE TABLE IF NOT EXISTS m (id INT PRIMARY KEY, n INT, v TEXT) ENGINE=MyISAM",
-        "CREATE TABLE IF NOT EXISTS k (a INT, b INT) ENGINE=InnoDB",
-        "CREATE TABLE IF NOT EXISTS l (a INT PRIMARY KEY, b LONGTEXT) ENGINE=InnoDB",
-        *(make() for make in rng.choices(list(weights), list(weights.values()), k=count))])
+    return "".join(
+        f"{statement};\n"
+        for statement in [
+            f"CREATE DATABASE IF NOT EXISTS {schema}",
+            f"USE {schema}",
+            *[f"SET gtid_domain_id = {client}"] * own_domain,
+            "CREATE TABLE IF NOT EXISTS i (id INT PRIMARY KEY, n INT, v LONGTEXT) ENGINE=InnoDB",
+            "CREATE TABLE IF NOT EXISTS m (id INT PRIMARY KEY, n INT, v TEXT) ENGINE=MyISAM",
+            "CREATE TABLE IF NOT EXISTS k (a INT, b INT) ENGINE=InnoDB",
+            "CREATE TABLE IF NOT EXISTS l (a INT PRIMARY KEY, b LONGTEXT) ENGINE=InnoDB",
+            *(make() for make in rng.choices(list(weights), list(weights.values()), k=count)),
+        ]
+    )
 
 
 def new_server(world, name, data=None):
@@ -124,8 +160,17 @@ def discard(server):
 
 def start_client(server, file, *options):
     with open(file) as statements:
-        return server.world.start(server.bin / "mysql", "--no-defaults", "-u", "root", "-S", server.socket, *options,
-                                  stdin=statements, log=f"{file.stem}.log")
+        return server.world.start(
+            server.bin / "mysql",
+            "--no-defaults",
+            "-u",
+            "root",
+            "-S",
+            server.socket,
+            *options,
+            stdin=statements,
+            log=f"{file.stem}.log",
+        )
 
 
 def gtid_parts(gtids):
@@ -152,29 +197,51 @@ class Copy:
 
         login = ["--no-defaults", "-u", "root", "-S", source.socket]
         if how == "dump":
-            schemas = source.sql("SELECT schema_name FROM information_schema.schemata "
-                                 f"WHERE schema_name NOT IN {SYSTEM}")
-            options = (["--gtid", "--master-data=1", "--databases", *(name for name, in schemas)] if source.is_mariadb
-                       else ["--source-data=2", "--set-gtid-purged=ON", "--all-databases"])
-            self.world.run(source.dump_program(), *login, "--lock-all-tables", "--routines", "--events",
-                           f"--result-file={self.script}", *options, quiet=True)
+            schemas = source.sql(
+                f"SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN {SYSTEM}"
+            )
+            options = (
+                ["--gtid", "--master-data=1", "--databases", *(name for (name,) in schemas)]
+                if source.is_mariadb
+                else ["--source-data=2", "--set-gtid-purged=ON", "--all-databases"]
+            )
+            self.world.run(
+                source.dump_program(),
+                *login,
+                "--lock-all-tables",
+                "--routines",
+                "--events",
+                f"--result-file={self.script}",
+                *options,
+                quiet=True,
+            )
         elif how == "backup":
             backup = need(f"tools-{source.flavour}") / "bin/backup"
-            self.world.run(backup, *login, "--backup", f"--target-dir={self.data}",
-                           f"--datadir={source.dir}/data", quiet=True)
+            self.world.run(
+                backup, *login, "--backup", f"--target-dir={self.data}", f"--datadir={source.dir}/data", quiet=True
+            )
             self.world.run(backup, "--prepare", f"--target-dir={self.data}", quiet=True)
         elif how == "clone":
             if not source.value("SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'clone'"):
                 # A server that was built from a dump has the plugin's row, but not the plugin.
-                source.locally("DELETE FROM mysql.plugin WHERE name = 'clone'; "
-                               "INSTALL PLUGIN clone SONAME 'mysql_clone.so'")
+                source.locally(
+                    "DELETE FROM mysql.plugin WHERE name = 'clone'; INSTALL PLUGIN clone SONAME 'mysql_clone.so'"
+                )
             source.sql(f"CLONE LOCAL DATA DIRECTORY = '{self.data}'")
-            left_empty = source.sql("SELECT table_schema, table_name FROM information_schema.tables "
-                                    "WHERE engine = 'MyISAM' AND table_schema <> 'mysql'")
-            self.script.write_text("SET sql_log_bin = 0;\n" + "".join(
-                f"USE {schema};\n"
-                + self.world.run(source.dump_program(), *login, "--set-gtid-purged=OFF", schema, table, quiet=True).out
-                for schema, table in left_empty))
+            left_empty = source.sql(
+                "SELECT table_schema, table_name FROM information_schema.tables "
+                "WHERE engine = 'MyISAM' AND table_schema <> 'mysql'"
+            )
+            self.script.write_text(
+                "SET sql_log_bin = 0;\n"
+                + "".join(
+                    f"USE {schema};\n"
+                    + self.world.run(
+                        source.dump_program(), *login, "--set-gtid-purged=OFF", schema, table, quiet=True
+                    ).out
+                    for schema, table in left_empty
+                )
+            )
 
     def new_server(self, name):
         server = new_server(self.world, name, self.data if self.how in ("backup", "clone") else None)
@@ -236,8 +303,12 @@ class Site:
     def work(self, server):
         """Three clients work while nodes are killed."""
         own_domains = self.mariadb and self.chance(50)
-        clients = [start_client(server, self.world.file(f"work{n}.sql", random_statements(self.rng, n, own_domains)),
-                                "--force") for n in (1, 2, 3)]
+        clients = [
+            start_client(
+                server, self.world.file(f"work{n}.sql", random_statements(self.rng, n, own_domains)), "--force"
+            )
+            for n in (1, 2, 3)
+        ]
         before, faults = server.gtids(), random.Random(self.rng.random())  # their number depends on the timing
         while any(client.running for client in clients):
             time.sleep(faults.uniform(0, 0.8))
@@ -249,17 +320,24 @@ class Site:
 
     def change_locally(self, server):
         schema = f"own_{next(self.schemas)}"
-        server.sql("; ".join([
-            *[f"SET gtid_domain_id = {OWN_DOMAIN}"] * (self.mariadb and self.chance(30)),
-            f"CREATE DATABASE {schema}", f"CREATE TABLE {schema}.t (a INT PRIMARY KEY, b TEXT)",
-            *(f"INSERT INTO {schema}.t VALUES ({row}, 'own')" for row in range(1 + self.rng.randrange(60))),
-            *["FLUSH LOGS"] * self.chance(50)]))
+        server.sql(
+            "; ".join(
+                [
+                    *[f"SET gtid_domain_id = {OWN_DOMAIN}"] * (self.mariadb and self.chance(30)),
+                    f"CREATE DATABASE {schema}",
+                    f"CREATE TABLE {schema}.t (a INT PRIMARY KEY, b TEXT)",
+                    *(f"INSERT INTO {schema}.t VALUES ({row}, 'own')" for row in range(1 + self.rng.randrange(60))),
+                    *["FLUSH LOGS"] * self.chance(50),
+                ]
+            )
+        )
         self.world.note(f"{server} has changes of its own: {schema}")
 
     def wait_cluster_has_all(self):
         """It may have more: a MariaDB source that was built from a backup has logged nothing in an idle domain."""
-        wait_for(lambda: gtid_parts(self.source.gtids()) - gtid_parts(self.cluster.leader().gtids(self.source)),
-                 set(), 120)
+        wait_for(
+            lambda: gtid_parts(self.source.gtids()) - gtid_parts(self.cluster.leader().gtids(self.source)), set(), 120
+        )
 
     def catch_up(self, *replicas):
         for replica in replicas:

@@ -1,4 +1,5 @@
 """The archive with very large GTID sets, with thousands of files, and with a distant service."""
+
 import threading
 from pathlib import Path
 

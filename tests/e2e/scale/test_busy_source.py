@@ -1,4 +1,5 @@
 """A source that writes a lot of binlog in a minute."""
+
 from harness import MYSQL, SickDisk, flavours, wait_until
 from harness.long_binlog import replace_binlog, sysbench_rows
 
@@ -16,5 +17,7 @@ def test_recent_events_do_not_prove_that_the_cluster_has_caught_up(world):
     wait_until(lambda: 0 < int(cluster.variable("source_lag")) < 280 << 20)
 
     source.kill_sessions("COMMAND LIKE 'Binlog Dump%'")
-    wait_until(lambda: cluster.log_text().count("source: dump from") > 1 and cluster.variable("source_phase") == "streaming")
+    wait_until(
+        lambda: cluster.log_text().count("source: dump from") > 1 and cluster.variable("source_phase") == "streaming"
+    )
     assert int(cluster.variable("source_lag")) > 100 << 20

@@ -1,4 +1,5 @@
 """A node that was away returns while the source keeps writing."""
+
 import pytest
 
 from harness import MYSQL, SickDisk, flavours, wait_until

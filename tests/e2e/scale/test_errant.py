@@ -1,4 +1,5 @@
 """Harmless errant transactions in a binlog that takes long to read."""
+
 from harness import MARIADB, MYSQL, Topology, flavours
 
 

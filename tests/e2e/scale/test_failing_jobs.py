@@ -1,4 +1,5 @@
 """A background job that keeps failing does not loop silently."""
+
 import signal
 
 from harness import MARIADB, Topology, Uploads, flavours, holds_for, wait_for, wait_until
@@ -6,7 +7,9 @@ from verify.test_standing import listed
 
 
 def failing_job(cluster, subject):
-    return next((p for p in cluster.json("status")["problems"] if (p["kind"], p["subject"]) == ("job_fails", subject)), None)
+    return next(
+        (p for p in cluster.json("status")["problems"] if (p["kind"], p["subject"]) == ("job_fails", subject)), None
+    )
 
 
 @flavours(full=MARIADB)
@@ -56,7 +59,9 @@ def test_a_crashed_candidate_with_a_long_backlog_does_not_keep_another_from_rejo
     for replica in (slow, quick):
         replica.catch_up(source)
     slow.kill()
-    source.sql(f"SET binlog_format = STATEMENT; INSERT INTO hf_load.commits VALUES (1, SLEEP(IF(@@port = {slow.port}, 600, 0)), '')")
+    source.sql(
+        f"SET binlog_format = STATEMENT; INSERT INTO hf_load.commits VALUES (1, SLEEP(IF(@@port = {slow.port}, 600, 0)), '')"
+    )
     slow.start()
     holds_for(lambda: listed(topology, slow, "data") == "crashed", 5)
     quick.kill()

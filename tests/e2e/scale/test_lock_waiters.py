@@ -1,4 +1,5 @@
 """With thousands of sessions waiting for one row, a read of INNODB_TRX stops all of MariaDB's InnoDB."""
+
 import resource
 import time
 
@@ -21,8 +22,10 @@ def topology(world):
     topology = Unattended(world, options=[f"--max-connections={WAITERS + 500}", "--innodb-deadlock-detect=OFF"])
     topology.source.sql("CREATE TABLE hf_load.hot (id INT PRIMARY KEY, n INT); INSERT INTO hf_load.hot VALUES (1, 0)")
     topology.load()
-    holder, *waiters = [world.cleanup.enter_context(topology.source.connect("app", password=PASSWORD, timeout=60))
-                        for _ in range(WAITERS + 1)]
+    holder, *waiters = [
+        world.cleanup.enter_context(topology.source.connect("app", password=PASSWORD, timeout=60))
+        for _ in range(WAITERS + 1)
+    ]
     holder.sql("BEGIN; UPDATE hf_load.hot SET n = 1")
     query = b"\x03UPDATE hf_load.hot SET n = 2 WHERE id = 1"
     for session in waiters:

@@ -1,4 +1,5 @@
 """One scheduled event for each tenant. bench_many_events.py runs the same story with 50,000."""
+
 from harness import BOTH, Topology, flavours, wait_for, wait_until
 
 STATES = "SELECT STATUS, COUNT(*) FROM information_schema.EVENTS GROUP BY 1 ORDER BY CONCAT(STATUS)"
@@ -9,9 +10,14 @@ def create_events(topology, count):
     source = topology.source
     source.sql("CREATE DATABASE tenants; SET GLOBAL event_scheduler = ON")
     for first in range(0, count, 500):
-        source.sql("; ".join(f"CREATE EVENT tenants.expire_{n} ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY "
-                             f"{'' if n % 10 else 'DISABLE'} DO DO 1" for n in range(first, min(count, first + 500))),
-                   timeout=600)
+        source.sql(
+            "; ".join(
+                f"CREATE EVENT tenants.expire_{n} ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 DAY "
+                f"{'' if n % 10 else 'DISABLE'} DO DO 1"
+                for n in range(first, min(count, first + 500))
+            ),
+            timeout=600,
+        )
     for replica in (topology.heir, topology.third):
         wait_for(lambda: replica.value("SELECT COUNT(*) FROM information_schema.EVENTS"), count, 3600)
     with topology.world.allow_checks():
@@ -51,10 +57,14 @@ def test_clients_may_change_events_while_they_are_being_enabled(world):
     switchover = world.background(topology.switch, new)
     wait_until(lambda: held.statement)
     assert new.value("SELECT @@event_scheduler") == "OFF"
-    new.sql("ALTER DEFINER = tenant EVENT tenants.expire_1 DO DO 2; ALTER DEFINER = tenant EVENT tenants.expire_2 DO DO 2; "
-            "ALTER EVENT tenants.expire_3 DISABLE")
+    new.sql(
+        "ALTER DEFINER = tenant EVENT tenants.expire_1 DO DO 2; ALTER DEFINER = tenant EVENT tenants.expire_2 DO DO 2; "
+        "ALTER EVENT tenants.expire_3 DISABLE"
+    )
     held.release()
     assert "tenants.expire_1" in switchover.result(60).err
     assert new.sql("SELECT EVENT_NAME, DEFINER FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' ORDER BY 1") == [
-        ("expire_2", "tenant@%"), ("expire_4", "root@localhost")]
+        ("expire_2", "tenant@%"),
+        ("expire_4", "root@localhost"),
+    ]
     assert new.value("SELECT @@event_scheduler") == "ON"

@@ -1,4 +1,5 @@
 """Thousands of binlog files, whose heads name hundreds of former sources."""
+
 import time
 
 import pytest

@@ -1,4 +1,5 @@
 """Dozens of candidates, and hundreds of former servers. HOLDFAST_REPLICAS=30 is the full size."""
+
 import os
 
 import pytest
@@ -18,7 +19,9 @@ def test_one_command_names_all_candidates_and_a_failover_finds_the_last_one(worl
         replica.replicate_from(topology.source, tls=False)
     for replica in more:
         replica.catch_up(topology.source)
-    topology.cluster.holdfast("replica", "move", *(replica.address for replica in more), "--db-user", "ops", timeout=300)
+    topology.cluster.holdfast(
+        "replica", "move", *(replica.address for replica in more), "--db-user", "ops", timeout=300
+    )
     topology.ops("set", "--candidate", topology.heir, topology.third, *more, timeout=300)
     topology.ops("set", "--candidate", "--priority", "9", more[-1])
     topology.source.kill()

@@ -2,6 +2,7 @@
 
 bench_many_tables.py measures the same at full size.
 """
+
 import os
 import re
 import signal
@@ -32,7 +33,11 @@ class Statements:
         server.sql(f"SET GLOBAL general_log_file = '{self.file}', GLOBAL general_log = ON")
 
     def matching(self, pattern):
-        return [text for text in re.findall(r"Query\t(.*)", self.file.read_text(errors="replace")) if re.search(pattern, text)]
+        return [
+            text
+            for text in re.findall(r"Query\t(.*)", self.file.read_text(errors="replace"))
+            if re.search(pattern, text)
+        ]
 
 
 def status(server, name):
@@ -40,8 +45,17 @@ def status(server, name):
 
 
 def verify_both(topology):
-    return topology.cluster.json("verify", topology.heir.address, topology.third.address, "--rate", "100", "--db-user", "ops",
-                                 check=False, timeout=280)["servers"]
+    return topology.cluster.json(
+        "verify",
+        topology.heir.address,
+        topology.third.address,
+        "--rate",
+        "100",
+        "--db-user",
+        "ops",
+        check=False,
+        timeout=280,
+    )["servers"]
 
 
 def problem(topology, kind):
@@ -62,8 +76,9 @@ def test_advice_about_all_tables_opens_none_and_may_run_out_of_time(world):
     for n in range(100000):  # only their definitions are read
         os.link(schema / f"items_{n % 600:05}.frm", schema / f"copy_{n}.frm")
     servers = topology.cluster.json("--timeout", "1", "check", "--servers", "--db-user", "ops")["servers"]
-    assert [found["codes"] for server in servers for found in server["conditions"] if found["name"] == "large_non_innodb"] == [
-        ["out_of_time"]]
+    assert [
+        found["codes"] for server in servers for found in server["conditions"] if found["name"] == "large_non_innodb"
+    ] == [["out_of_time"]]
 
 
 @flavours(full=BOTH)
@@ -71,20 +86,25 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
     two_large_schemas(world)
     topology = Topology(world)
     source, wrong = topology.source, topology.third
-    source.sql("CREATE DATABASE gone; CREATE TABLE gone.t (id INT) ENGINE=MEMORY; CREATE PROCEDURE tenant_0001.p() BEGIN END")
+    source.sql(
+        "CREATE DATABASE gone; CREATE TABLE gone.t (id INT) ENGINE=MEMORY; CREATE PROCEDURE tenant_0001.p() BEGIN END"
+    )
     source.sql("CREATE EVENT mysql.rotate ON SCHEDULE AT NOW() + INTERVAL 1 DAY DO DO 1")
     source.sql("".join(f"INSERT INTO tenant_0000.items_{n:05} (id) VALUES (1);" for n in range(200, 300)))
     if source.is_mariadb:
         source.sql("CREATE TABLE tenant_0001.past (id INT) WITH SYSTEM VERSIONING")
     wrong.catch_up(source)
-    planted = {"CREATE TABLE a (id INT)": "the table tenant_0001.a",
-               "CREATE TABLE items_00249_x (id INT)": "the table tenant_0001.items_00249_x",
-               "CREATE TABLE z (id INT)": "the table tenant_0001.z",
-               "ALTER TABLE items_00249 ADD j INT": "the column tenant_0001.items_00249.j",
-               "CREATE INDEX i ON items_00250 (id)": "the index tenant_0001.items_00250.i",
-               "INSERT INTO items_00500 (id) VALUES (1)": "`tenant_0001`.`items_00500`",
-               "DROP EVENT mysql.rotate": "the event mysql.rotate",
-               "DROP PROCEDURE p": "the routine tenant_0001.p", "DROP DATABASE gone": "the schema gone"}
+    planted = {
+        "CREATE TABLE a (id INT)": "the table tenant_0001.a",
+        "CREATE TABLE items_00249_x (id INT)": "the table tenant_0001.items_00249_x",
+        "CREATE TABLE z (id INT)": "the table tenant_0001.z",
+        "ALTER TABLE items_00249 ADD j INT": "the column tenant_0001.items_00249.j",
+        "CREATE INDEX i ON items_00250 (id)": "the index tenant_0001.items_00250.i",
+        "INSERT INTO items_00500 (id) VALUES (1)": "`tenant_0001`.`items_00500`",
+        "DROP EVENT mysql.rotate": "the event mysql.rotate",
+        "DROP PROCEDURE p": "the routine tenant_0001.p",
+        "DROP DATABASE gone": "the schema gone",
+    }
     if source.is_mariadb:
         planted["INSERT INTO past VALUES (1); DO SLEEP(0.01); DELETE FROM past"] = "`tenant_0001`.`past`"
     wrong.locally("USE tenant_0001; " + "; ".join(planted))
@@ -93,7 +113,9 @@ def test_the_catalog_is_read_in_batches_and_once_for_all_replicas(world):
     assert equal["complete"] and not equal["differences"] and equal["tables"] > 1200
     assert sorted(found["object"] for found in differing["differences"]) == sorted(planted.values())
 
-    lists = statements.matching(r"information_schema\.(TABLES|COLUMNS|STATISTICS|KEY_COLUMN_USAGE|PARTITIONS|TRIGGERS|VIEWS)\b")
+    lists = statements.matching(
+        r"information_schema\.(TABLES|COLUMNS|STATISTICS|KEY_COLUMN_USAGE|PARTITIONS|TRIGGERS|VIEWS)\b"
+    )
     assert [text for text in lists if not re.search("SCHEMA = '", text)] == []
     assert max(text.count("'items_") for text in lists) <= 500
     assert 101 <= len(statements.matching(r"SELECT COUNT\(\*\), SUM.*`items_")) < 110
@@ -184,7 +206,12 @@ def test_an_old_source_with_many_tables_is_suspect_until_the_leader_has_verified
     names = two_large_schemas(world)
     topology = Topology(world, gates=True).prepare()
     topology.source.sql(f"INSERT INTO {names[700]} (id) VALUES (1)")
-    hang(topology, "INSERT INTO commits VALUES (1, 0, '')", "INSERT INTO commits VALUES (2, 0, '')", f"TRUNCATE {names[700]}")
+    hang(
+        topology,
+        "INSERT INTO commits VALUES (1, 0, '')",
+        "INSERT INTO commits VALUES (2, 0, '')",
+        f"TRUNCATE {names[700]}",
+    )
     old = lose_source(topology)
     statements = Statements(topology.source)
     topology.bring_back(old)
@@ -253,8 +280,10 @@ def hold_a_pass_before_missing_rows(world):
     """Both replicas are suspect. The pass waits at shop.m, and the third server lacks the row of shop.z."""
     topology = Topology(world, gates=True, cables=True).prepare()
     source, wrong = topology.source, topology.third
-    source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE m LIKE a; CREATE TABLE z LIKE a; "
-               "CREATE TABLE cut (id INT PRIMARY KEY) PARTITION BY HASH (id); INSERT INTO z VALUES (1)")
+    source.sql(
+        "CREATE DATABASE shop; USE shop; CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE m LIKE a; CREATE TABLE z LIKE a; "
+        "CREATE TABLE cut (id INT PRIMARY KEY) PARTITION BY HASH (id); INSERT INTO z VALUES (1)"
+    )
     wrong.catch_up(source)
     wrong.locally("TRUNCATE shop.z")
     for replica in (topology.heir, wrong):
@@ -269,7 +298,9 @@ def hold_a_pass_before_missing_rows(world):
 def test_a_pass_trusts_no_suspect_replica_if_a_rename_may_have_been_purged(world):
     topology, held = hold_a_pass_before_missing_rows(world)
     source, wrong = topology.source, topology.third
-    source.sql("USE shop; RENAME TABLE z TO b; SET timestamp = UNIX_TIMESTAMP() + 3600; FLUSH BINARY LOGS; INSERT INTO a VALUES (1)")
+    source.sql(
+        "USE shop; RENAME TABLE z TO b; SET timestamp = UNIX_TIMESTAMP() + 3600; FLUSH BINARY LOGS; INSERT INTO a VALUES (1)"
+    )
     for replica in (topology.heir, wrong):
         replica.catch_up(source)
     topology.cluster.holdfast("log", "purge", "--to", topology.cluster.leader().binlogs()[-1].name, "--force", "--yes")
@@ -278,8 +309,15 @@ def test_a_pass_trusts_no_suspect_replica_if_a_rename_may_have_been_purged(world
     holds_for(lambda: listed(topology, wrong, "data") == "suspect", 3)
 
 
-@pytest.mark.parametrize("move", ["RENAME TABLE z TO b", "RENAME TABLE z TO x, a TO z, x TO a",
-                                  "ALTER TABLE cut EXCHANGE PARTITION p0 WITH TABLE z"], ids=["renamed", "swapped", "exchanged"])
+@pytest.mark.parametrize(
+    "move",
+    [
+        "RENAME TABLE z TO b",
+        "RENAME TABLE z TO x, a TO z, x TO a",
+        "ALTER TABLE cut EXCHANGE PARTITION p0 WITH TABLE z",
+    ],
+    ids=["renamed", "swapped", "exchanged"],
+)
 @flavours(full=MARIADB, soak=MYSQL)
 def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, move):
     topology, held = hold_a_pass_before_missing_rows(world)
@@ -296,8 +334,13 @@ def test_no_rows_of_a_suspect_replica_escape_a_pass_under_another_name(world, mo
 def test_the_stored_programs_of_many_schemas_are_read_only_a_few_times(world):
     topology, tenants = Topology(world), 200
     source, wrong = topology.source, topology.third
-    source.sql("".join(f"CREATE DATABASE d{n}; CREATE PROCEDURE d{n}.p(a INT) DO a; "
-                       f"CREATE EVENT d{n}.e ON SCHEDULE EVERY 1 DAY DO DO '{'x' * 30000}';" for n in range(tenants)))
+    source.sql(
+        "".join(
+            f"CREATE DATABASE d{n}; CREATE PROCEDURE d{n}.p(a INT) DO a; "
+            f"CREATE EVENT d{n}.e ON SCHEDULE EVERY 1 DAY DO DO '{'x' * 30000}';"
+            for n in range(tenants)
+        )
+    )
     wrong.catch_up(source)
     wrong.locally("".join(f"DROP EVENT d{n}.e;" for n in range(10)))
 
@@ -307,7 +350,9 @@ def test_the_stored_programs_of_many_schemas_are_read_only_a_few_times(world):
     before = rows_read()
     assert not verify(topology, topology.heir)["differences"]
     assert rows_read() - before < tenants * tenants
-    assert {found["object"] for found in verify(topology, wrong)["differences"]} == {f"the event d{n}.e" for n in range(10)}
+    assert {found["object"] for found in verify(topology, wrong)["differences"]} == {
+        f"the event d{n}.e" for n in range(10)
+    }
 
 
 @flavours(full=MARIADB)
@@ -315,7 +360,9 @@ def test_a_long_pass_waits_for_a_table_that_is_locked_for_a_while(world):
     topology = Topology(world, cables=True)
     source = topology.source
     source.sql("CREATE TABLE hf_load.locked (id INT PRIMARY KEY)")
-    source.locally("UPDATE mysql.innodb_table_stats SET clustered_index_size = 1e8 WHERE table_name = 'locked'")  # 1.6 TB
+    source.locally(
+        "UPDATE mysql.innodb_table_stats SET clustered_index_size = 1e8 WHERE table_name = 'locked'"
+    )  # 1.6 TB
     held = topology.cables[source].hold(matching="SELECT 1 FROM `hf_load`.`locked`")
     report = world.background(verify, topology, topology.heir)
     wait_until(lambda: held.statement)
@@ -330,7 +377,9 @@ def test_a_long_pass_waits_for_a_table_that_is_locked_for_a_while(world):
 def test_an_undo_of_many_tables_searches_the_foreign_keys_once(world):
     names = two_large_schemas(world)
     shop = Shop(world)
-    mistake = shop.commit("BEGIN; " + "".join(f"INSERT INTO {name} (id) VALUES (1);" for name in names[595:605]) + "COMMIT")
+    mistake = shop.commit(
+        "BEGIN; " + "".join(f"INSERT INTO {name} (id) VALUES (1);" for name in names[595:605]) + "COMMIT"
+    )
     before = status(shop.source, "Opened_tables")
     assert shop.undo(mistake)["ok"]
     assert status(shop.source, "Opened_tables") - before < 2 * len(names)

@@ -1,4 +1,5 @@
 """Warnings follow the rate at which the source writes its binlog."""
+
 from harness import MARIADB, SmallDisk, Uploads, flavours, holds_for, wait_for, wait_until
 from harness.backups import create_backup
 
@@ -44,12 +45,21 @@ def test_check_names_the_settings_that_the_rate_defeats_also_after_a_restart(wor
     cluster.add_user("cdc")
     cluster.holdfast("user", "set", "cdc", "--hold", "7d")
     write_megabytes(source, 50)
-    wait_until(lambda: any(row["Name"] == "rate" and row["Text"].startswith("50") for row in cluster.any().rows("CHECK CAPACITY")))
+    wait_until(
+        lambda: any(
+            row["Name"] == "rate" and row["Text"].startswith("50") for row in cluster.any().rows("CHECK CAPACITY")
+        )
+    )
     assert defeated(cluster) == []
 
     cluster.holdfast("user", "set", "cdc", "--hold-max", "200M")
-    settings = {"binlog_expire_logs_seconds": 4000000000, "replica_holds_most": "1M", "archive_rate": 100,
-                "fetch_rate": 100, "backup_rate": 1}
+    settings = {
+        "binlog_expire_logs_seconds": 4000000000,
+        "replica_holds_most": "1M",
+        "archive_rate": 100,
+        "fetch_rate": 100,
+        "backup_rate": 1,
+    }
     for name, value in settings.items():
         cluster.holdfast("setting", "set", f"{name}={value}")
     for node in cluster:

@@ -1,4 +1,5 @@
 """`restore --table` replays only the rows that its tables can depend on, and gets what a full replay gets."""
+
 from backup.test_restore_table import Site
 from harness import BOTH, MARIADB, flavours
 
@@ -72,12 +73,16 @@ def test_the_rows_of_other_tables_are_not_applied(world):
 @flavours(full=MARIADB)
 def test_tables_that_depend_on_others_without_a_foreign_key_get_a_full_replay(world):
     site = with_backup(world)
-    site.sql("CREATE SEQUENCE numbers NOCACHE; DO NEXTVAL(numbers); ALTER TABLE orders ADD n INT DEFAULT NEXTVAL(numbers)")
+    site.sql(
+        "CREATE SEQUENCE numbers NOCACHE; DO NEXTVAL(numbers); ALTER TABLE orders ADD n INT DEFAULT NEXTVAL(numbers)"
+    )
     assert restore(site, "sequence")[0] == ["*.*"]
 
     site.backup()
-    site.sql("ALTER TABLE notes ENGINE = MyISAM; "
-             "CREATE TABLE all_notes (id INT PRIMARY KEY) ENGINE = MERGE UNION = (notes) INSERT_METHOD = LAST")
+    site.sql(
+        "ALTER TABLE notes ENGINE = MyISAM; "
+        "CREATE TABLE all_notes (id INT PRIMARY KEY) ENGINE = MERGE UNION = (notes) INSERT_METHOD = LAST"
+    )
     for n, name in (4711, "merge-in-the-binlog"), (4712, "merge-in-the-backup"):
         site.sql(f"INSERT INTO all_notes VALUES ({n})")
         replayed, sql = restore(site, name)

@@ -1,4 +1,5 @@
 """The scrubber reads a large node's files within its interval, and is not set back by a restart."""
+
 from harness import MYSQL, flavours, now, wait_for, wait_until
 from scale.test_archive import archiving
 
@@ -21,7 +22,7 @@ def test_the_scrubber_follows_the_size_and_goes_on_after_a_restart(world):
     wait_until(lambda: place() >= 2)
     first, began = seen[-1], now()
     wait_until(lambda: place() >= first + 10)
-    rate = (seen[-1] - first) * FILE_SIZE / (now() - began) / 2 ** 20
+    rate = (seen[-1] - first) * FILE_SIZE / (now() - began) / 2**20
     print(f"{rate:.0f} MiB/s")
     assert 20 < rate < 70
 

@@ -1,4 +1,5 @@
 """`log find` and `undo` pass over the binlog of other tables, and overlook nothing because of that."""
+
 import re
 from pathlib import Path
 
@@ -40,8 +41,9 @@ def test_a_mistake_is_found_and_undone_without_reading_the_other_tables(world):
     shop = NoisyShop(world)
     mistake = shop.commit("UPDATE orders SET status = 'lost'")
     shop.sql("FLUSH BINARY LOGS")
-    later = shop.commit("BEGIN; INSERT INTO orders_log VALUES (NULL, ''); SAVEPOINT s; "
-                        "UPDATE orders SET a = 9 WHERE id = 1; COMMIT")
+    later = shop.commit(
+        "BEGIN; INSERT INTO orders_log VALUES (NULL, ''); SAVEPOINT s; UPDATE orders SET a = 9 WHERE id = 1; COMMIT"
+    )
     shop.node.kill()  # the index of the newest file is continued after a restart
     shop.node.start()
     for _ in range(6):
@@ -49,7 +51,12 @@ def test_a_mistake_is_found_and_undone_without_reading_the_other_tables(world):
     everything = find(shop.node, "--kind", "update")
     assert gtids(everything) == [mistake, later]
 
-    for words in [["shop.orders"], ["orders"], ["other.*,*.orders"], ["shop.orders", "--key", "id=1", "--db-user", "ops"]]:
+    for words in [
+        ["shop.orders"],
+        ["orders"],
+        ["other.*,*.orders"],
+        ["shop.orders", "--key", "id=1", "--db-user", "ops"],
+    ]:
         before = bytes_read(shop.node)
         assert find(shop.node, "--kind", "update", "--table", *words) == everything
         assert bytes_read(shop.node) - before < 3 * NOISE, words
@@ -85,8 +92,10 @@ def test_undo_sees_what_decides_its_verdict_in_the_midst_of_other_tables(world):
 @flavours(full=MYSQL_8_4)  # MariaDB names the children in the parent's transaction, and MySQL 9 logs their rows
 def test_undo_sees_the_parents_of_its_keys_in_the_midst_of_other_tables(world):
     shop = NoisyShop(world)
-    shop.sql("CREATE TABLE notes (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES orders (id) ON UPDATE CASCADE); "
-             "INSERT INTO notes VALUES (1, 1), (2, 2)")
+    shop.sql(
+        "CREATE TABLE notes (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES orders (id) ON UPDATE CASCADE); "
+        "INSERT INTO notes VALUES (1, 1), (2, 2)"
+    )
     mistake = shop.commit("UPDATE notes SET n = 0")
     for old, new in (1, 99), (2, 1), (99, 2):
         shop.commit(f"UPDATE orders SET id = {new} WHERE id = {old}")

@@ -1,4 +1,5 @@
 """Hostile clients attack three nodes that acknowledge a source in use. Commits go on, and memory has a limit."""
+
 import os
 import time
 from pathlib import Path
@@ -13,10 +14,16 @@ ATTACKS = {"silent": 18000, "login": 18000, "guess": 20, "statements": 180, "ans
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("flavour, seconds, longest_pause", [
-    pytest.param(MYSQL, 3, 4, marks=pytest.mark.full, id=f"{MYSQL}-generous"),
-    *(pytest.param(each, 30, 0.25, marks=[pytest.mark.soak, pytest.mark.alone], id=f"{each}-strict")
-      for each in NEWEST)])
+@pytest.mark.parametrize(
+    "flavour, seconds, longest_pause",
+    [
+        pytest.param(MYSQL, 3, 4, marks=pytest.mark.full, id=f"{MYSQL}-generous"),
+        *(
+            pytest.param(each, 30, 0.25, marks=[pytest.mark.soak, pytest.mark.alone], id=f"{each}-strict")
+            for each in NEWEST
+        ),
+    ],
+)
 def test_no_attack_holds_up_commits_or_fills_the_memory(world, seconds, longest_pause):
     cluster, ledger = world.cluster(start=False), world.ledger
     leader, pipe = cluster[2], world.dir / "pipe"  # the leader's log is a pipe that nobody reads
@@ -37,9 +44,16 @@ def test_no_attack_holds_up_commits_or_fills_the_memory(world, seconds, longest_
         for node in cluster:
             Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")  # the peak begins anew
         calm, began = {node: node.peak_memory() for node in cluster}, now()
-        attack = world.start(built("tests/e2e/attack"), kind, connections, seconds,
-                             "repl" if kind in ("packets", "dumps") else "nobody",
-                             "wrong" if kind == "guess" else PASSWORD, *ports, log=f"{kind}-{connections}.log")
+        attack = world.start(
+            built("tests/e2e/attack"),
+            kind,
+            connections,
+            seconds,
+            "repl" if kind in ("packets", "dumps") else "nobody",
+            "wrong" if kind == "guess" else PASSWORD,
+            *ports,
+            log=f"{kind}-{connections}.log",
+        )
         meanwhile()
         assert attack.wait(seconds + 120) == 0, f"the attack came to nothing: {attack.output}"
         ledger.wait_commits(20)

@@ -1,4 +1,5 @@
 """holdfast rotate archive-key: everything stays restorable, and an old key opens nothing new."""
+
 import secrets
 import signal
 
@@ -44,8 +45,17 @@ def test_the_key_is_rotated_under_load_and_everything_stays_restorable(world):
     key, uploads = encrypted(world, cluster)
     world.env["PATH"] = tools_path(source)
     host, first, second = BackupHost(world, "host"), world.dir / "first.key", world.dir / "second.key"
-    host.holdfast("backup", "install", cluster.json("token", "create", "--for", "backup")["token"], "--key-file", key,
-                  "--server-config", host_config(source), "--staging-dir", world.dir)
+    host.holdfast(
+        "backup",
+        "install",
+        cluster.json("token", "create", "--for", "backup")["token"],
+        "--key-file",
+        key,
+        "--server-config",
+        host_config(source),
+        "--staging-dir",
+        world.dir,
+    )
     old = host.json("backup", "create")["id"]
 
     with world.load(source):
@@ -76,7 +86,9 @@ def test_the_key_is_rotated_under_load_and_everything_stays_restorable(world):
     assert keys[1:] == first.read_text().split() and keys[2] == key.read_text() and len(set(keys)) == 3
     assert (host.dir / "backup.d/key").read_text() == second.read_text() and not second.stat().st_mode & 0o077
     for path in [*world.dir.glob("node*/holdfastd.log"), *world.dir.glob("node*/data/raft/**/*")]:
-        assert not path.is_file() or not any(form in path.read_bytes() for k in keys for form in (k.encode(), bytes.fromhex(k)))
+        assert not path.is_file() or not any(
+            form in path.read_bytes() for k in keys for form in (k.encode(), bytes.fromhex(k))
+        )
     old_id = (uploads.dir / uploads.keys("notes/cluster")[0]).read_bytes().split(b"HFAR")[1][2:18]
     assert not [name for name in set(uploads.keys()) - before if old_id in (uploads.dir / name).read_bytes()]
     machine = NoCluster(world)
@@ -107,7 +119,9 @@ def test_a_rotation_is_checked_first_and_can_be_repeated(world):
 
     original = current()
     assert rotate(cluster, new, "--dry-run") is None
-    cluster.refused("key_mismatch", "rotate", "archive-key", new, "--key-file", world.file("wrong", secrets.token_hex(32)))
+    cluster.refused(
+        "key_mismatch", "rotate", "archive-key", new, "--key-file", world.file("wrong", secrets.token_hex(32))
+    )
     cluster.refused("already_exists", "rotate", "archive-key", key)
     cluster.refused("file_error", "rotate", "archive-key", world.dir / "missing/new.key")
     node.sql(f"ALTER ARCHIVE TRIAL 7 BEGIN '{uploads.url}' '' '' '{key}'")

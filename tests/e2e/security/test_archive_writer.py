@@ -1,4 +1,5 @@
 """Somebody who can add objects to an encrypted archive, but has no key, cannot silently change a restore."""
+
 import contextlib
 import os
 
@@ -29,7 +30,7 @@ class Bucket:
 
     @contextlib.contextmanager
     def forged(self, *keys):
-        folder, = self.uploads.dir.iterdir()
+        (folder,) = self.uploads.dir.iterdir()
         for key in keys:
             (folder / key).parent.mkdir(parents=True, exist_ok=True)
             (folder / key).touch(exist_ok=False)
@@ -57,7 +58,9 @@ def test_forged_marks_of_expiry_hide_no_file(world):
     with bucket.forged(*marks):
         assert uploads.files() == files
         assert len(uploads.offline("fetch", "--to", world.dir / "fetched")["files"]) == len(files)
-        assert [damage["object"].split("/", 1)[1] for damage in uploads.offline("verify", check=False)["damages"]] == marks
+        assert [
+            damage["object"].split("/", 1)[1] for damage in uploads.offline("verify", check=False)["damages"]
+        ] == marks
 
 
 @flavours(full=MARIADB, soak=BOTH)
@@ -68,8 +71,12 @@ def test_forged_descriptions_and_pieces_do_not_shorten_a_restore(world):
     newest = stem(bucket.uploads.files()[-1])
     description = f"files/{newest}.zst"
     # A file with another base name makes readers order the files by their descriptions.
-    for keys in ([description, f"pieces/{stem('1/other.000001')}/{5:013}-{9:013}.zst"], [description],
-                 [f"pieces/{newest}/{0:013}-{10**6:013}.zst"], [f"segments/{newest}/{0:013}-{10**6:013}.zst"]):
+    for keys in (
+        [description, f"pieces/{stem('1/other.000001')}/{5:013}-{9:013}.zst"],
+        [description],
+        [f"pieces/{newest}/{0:013}-{10**6:013}.zst"],
+        [f"segments/{newest}/{0:013}-{10**6:013}.zst"],
+    ):
         with bucket.forged(*keys):
             result = bucket.spare.restore(*bucket.words, check=False)
             assert result.status or orders(bucket.spare) == 3
@@ -104,7 +111,7 @@ def test_an_authentic_mark_of_expiry_hides_only_the_oldest_files(world):
     archive = Offline(world, encrypted=True)
     archive.call("files", 1, 3, 5000)
     for number in 1, 3:  # a directory in place of the segment interrupts the expiry after its mark
-        key, = archive.keys("/segments/", f"bin.00000{number}", ".zst")
+        (key,) = archive.keys("/segments/", f"bin.00000{number}", ".zst")
         data = archive.read(key)
         archive.write(key, None)
         (archive.dir / key).mkdir()

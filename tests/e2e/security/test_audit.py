@@ -1,4 +1,5 @@
 """Every change, every login and every read of the binlog names its author, and nothing names a secret."""
+
 import os
 import re
 
@@ -13,8 +14,11 @@ from harness.unattended import Unattended
 
 def trail(node, pattern="", /, **fields):
     """The notes with these values whose statement matches, the newest first."""
-    return [note for note in node.json("history", "--audit")
-            if re.search(pattern, note["statement"]) and fields.items() <= note.items()]
+    return [
+        note
+        for note in node.json("history", "--audit")
+        if re.search(pattern, note["statement"]) and fields.items() <= note.items()
+    ]
 
 
 def audit_lines(cluster, pattern=""):
@@ -31,17 +35,29 @@ def wait_trail_is_kept(cluster):
 def test_each_command_names_its_account_also_after_the_leader_is_lost(world, topology):
     cluster, source = topology.cluster, topology.source
     cluster.add_user("dba1", "admin")
-    source.sql("FLUSH BINARY LOGS; CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); "
-               "INSERT INTO shop.t VALUES (1)")
+    source.sql(
+        "FLUSH BINARY LOGS; CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); "
+        "INSERT INTO shop.t VALUES (1)"
+    )
     (world.dir / "elsewhere").mkdir()
     via, heir = cluster.followers()[0], next(each for each in topology.servers if each is not source)
     author = dict(account="dba1@%", address="127.0.0.1", node_id=via.id, origin="admin", uid=None)
 
     def check(statement, *words, kind="change"):
         lines = len(audit_lines(cluster, f"{kind} account=dba1@% address=127.0.0.1 .*{statement}"))
-        result = world.run(built("holdfast"), "-h", via.address, "-u", "dba1", *words, input="new-Passw0rd",
-                           env={"HOLDFAST_PASSWORD": PASSWORD, "HOLDFAST_DB_PASSWORD": PASSWORD})
-        wait_for(lambda: len(audit_lines(cluster, f"{kind} account=dba1@% address=127.0.0.1 .*{statement}")) > lines, True, 5)
+        result = world.run(
+            built("holdfast"),
+            "-h",
+            via.address,
+            "-u",
+            "dba1",
+            *words,
+            input="new-Passw0rd",
+            env={"HOLDFAST_PASSWORD": PASSWORD, "HOLDFAST_DB_PASSWORD": PASSWORD},
+        )
+        wait_for(
+            lambda: len(audit_lines(cluster, f"{kind} account=dba1@% address=127.0.0.1 .*{statement}")) > lines, True, 5
+        )
         wait_until(lambda: trail(via, statement, kind=kind, **author))
         return result
 
@@ -58,8 +74,7 @@ def test_each_command_names_its_account_also_after_the_leader_is_lost(world, top
     check("BEGIN 'file://.*/elsewhere'", "archive", "set", f"file://{world.dir}/elsewhere")
     check("ALTER ARCHIVE OFF", "archive", "off", "--yes")
     check("ALTER NODE UNDRAIN", "sql", "ALTER NODE UNDRAIN")
-    check(f"BEGIN switch '{heir.address}'", "switchover", heir.address,
-          "--db-user", "ops", "--yes")
+    check(f"BEGIN switch '{heir.address}'", "switchover", heir.address, "--db-user", "ops", "--yes")
     assert "RUNNER" not in cluster.holdfast("history").out  # one entry for each event, and no statements
     assert "dba1" in cluster.holdfast(*printed_line("security.md", "holdfast history").split()[1:]).out
     assert len(audit_lines(cluster, "DROP USER")) == 1
@@ -106,14 +121,17 @@ def test_no_secret_is_recorded_and_no_line_can_be_forged(world):
     node, digest = cluster[1], "*" + "5EC2E7AB" * 5
     wait_trail_is_kept(cluster)
     statements = [
-        "CREATE USER a IDENTIFIED BY 'hush1' /* hush2 */", 'ALTER USER a IDENTIFIED BY "hush3"',
-        "SET PASSWORD FOR a = PASSWORD('hush4')", "GRANT REPLICATION SLAVE ON *.* TO a IDENTIFIED BY 'hush5'",
+        "CREATE USER a IDENTIFIED BY 'hush1' /* hush2 */",
+        'ALTER USER a IDENTIFIED BY "hush3"',
+        "SET PASSWORD FOR a = PASSWORD('hush4')",
+        "GRANT REPLICATION SLAVE ON *.* TO a IDENTIFIED BY 'hush5'",
         f"CREATE USER b IDENTIFIED WITH mysql_native_password AS '{digest}'",
         f"CREATE USER c IDENTIFIED WITH mysql_native_password AS 0x{digest.encode().hex()}",
         "SET STATEMENT x = hush FOR DROP USER c",
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST='db1', SOURCE_USER='u', SOURCE_PASSWORD='hush6'",
         f"CREATE TOKEN FOR NODE IDENTIFIED BY '{'5ec2e7ab' * 8}' USES 1 EXPIRES 60",
-        "CREATE USER 'x\\naudit: change account=boss' IDENTIFIED BY 'hush7'"]
+        "CREATE USER 'x\\naudit: change account=boss' IDENTIFIED BY 'hush7'",
+    ]
     for statement in statements:
         node.sql(statement)
     assert len(trail(node)) == len(audit_lines(cluster)) == len(statements) + 1
@@ -139,7 +157,9 @@ def test_a_note_describes_the_change_and_not_the_text(world):
     node = cluster[1]
     wait_trail_is_kept(cluster)
     node.sql(f"CREATE USER guest IDENTIFIED BY '{PASSWORD}'; GRANT {'USAGE, ' * 200}CLUSTER_ADMIN ON *.* TO guest")
-    assert trail(node, r"^GRANT CLUSTER_ADMIN ON \*\.\* TO 'guest'") and audit_lines(cluster, "CLUSTER_ADMIN .* TO 'guest'")
+    assert trail(node, r"^GRANT CLUSTER_ADMIN ON \*\.\* TO 'guest'") and audit_lines(
+        cluster, "CLUSTER_ADMIN .* TO 'guest'"
+    )
 
 
 def test_refusals_are_in_the_journal_within_a_limit_that_reports_what_it_drops(world):
@@ -150,7 +170,12 @@ def test_refusals_are_in_the_journal_within_a_limit_that_reports_what_it_drops(w
         for statement in ["DROP USER eye", "SHOW BINLOG EVENTS", *(f"DROP USER other{n}" for n in range(98))]:
             with pytest.raises(SqlError):
                 session.sql(statement)
-    wait_until(lambda: audit_lines(cluster, "refused account=eye@.*DROP USER") and audit_lines(cluster, "refused account=eye@.*BINLOG EVENTS"))
+    wait_until(
+        lambda: (
+            audit_lines(cluster, "refused account=eye@.*DROP USER")
+            and audit_lines(cluster, "refused account=eye@.*BINLOG EVENTS")
+        )
+    )
     node.stop()  # otherwise the count follows at the end of the minute
     [dropped] = re.findall(r"audit: dropped lines=(\d+) kind=refused account=eye@", node.log_text())
     assert len(audit_lines(cluster, "^audit: refused")) == 100 - int(dropped) == 30

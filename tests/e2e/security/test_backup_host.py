@@ -1,4 +1,5 @@
 """One replica's host does not decide what the other hosts restore."""
+
 import shutil
 
 import pytest
@@ -11,7 +12,9 @@ from harness.sql import Session, SqlError
 
 
 def host_session(site, name):
-    site.node.sql(f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION CLIENT, SERVER_BACKUP ON *.* TO {name}")
+    site.node.sql(
+        f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'; GRANT REPLICATION CLIENT, SERVER_BACKUP ON *.* TO {name}"
+    )
     return Session(host=site.node.host, port=site.node.port, user=name, password=PASSWORD)
 
 
@@ -121,13 +124,17 @@ def test_a_planted_root_account_is_reported_and_not_restored(world):
     hostile.locally("ALTER USER root@'192.%' IDENTIFIED BY 'its-own'; CREATE USER tool@localhost")
     assert verify(hostile).status == 0
     backup = site.backup(honest)
-    hostile.locally("CREATE USER root@'%' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO root@'%'; CREATE USER holdfast_spy")
+    hostile.locally(
+        "CREATE USER root@'%' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO root@'%'; CREATE USER holdfast_spy"
+    )
     result = verify(hostile)
     assert result.status == 1 and "root.%" in result.out and "holdfast_spy" in result.out
     planted = site.backup(hostile)
 
     # The schedule prefers another replica. OUTDATED makes a backup due.
-    site.node.sql(f"CREATE USER backup_{honest.port} IDENTIFIED BY '{PASSWORD}'; GRANT SERVER_BACKUP ON *.* TO backup_{honest.port}")
+    site.node.sql(
+        f"CREATE USER backup_{honest.port} IDENTIFIED BY '{PASSWORD}'; GRANT SERVER_BACKUP ON *.* TO backup_{honest.port}"
+    )
     start = f"ALTER BACKUP '{new_id()}' START '{site.source.gtids()}' SERVER {{}} IF DUE OUTDATED DRY RUN"
     site.node.sql(start.format(honest.port))
     with pytest.raises(SqlError, match="is due"):

@@ -1,4 +1,5 @@
 """What a client claims is not a fact about anyone else: a server_id, a GTID set, a lock name or a word in a row."""
+
 import contextlib
 import struct
 
@@ -10,10 +11,13 @@ from harness.sql import SqlConnection
 
 def dump_as(node, user, server_id, program, uuid=""):
     """Asks for the binlog as a replica does, and waits for the first answer."""
-    with contextlib.suppress(SqlError), SqlConnection(
-            host=node.host, port=node.port, user=user, password=PASSWORD, program_name=program) as connection:
-        connection.query("SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4, "
-                         f"@slave_uuid = '{uuid}'")
+    with (
+        contextlib.suppress(SqlError),
+        SqlConnection(host=node.host, port=node.port, user=user, password=PASSWORD, program_name=program) as connection,
+    ):
+        connection.query(
+            f"SET @master_binlog_checksum = 'CRC32', @mariadb_slave_capability = 4, @slave_uuid = '{uuid}'"
+        )
         connection._execute_command(0x12, struct.pack("<IHI", 4, 2, server_id))
         connection._read_packet()
 
@@ -48,7 +52,9 @@ def test_a_claimed_server_id_does_not_disconnect_the_real_replica(world, topolog
     replica = topology.heir
     add_limited_account(topology.cluster)
     for node in topology.cluster:
-        dump_as(node, "cdc", replica.port, "reader", "" if replica.is_mariadb else replica.value("SELECT @@server_uuid"))
+        dump_as(
+            node, "cdc", replica.port, "reader", "" if replica.is_mariadb else replica.value("SELECT @@server_uuid")
+        )
     holds_for(replica.replicates, 2)
 
 
@@ -80,8 +86,9 @@ def test_named_locks_do_not_prevent_a_failover(world, name_has_leaked):
 @pytest.mark.parametrize("change", ["UPDATE shop.t SET v = 2", "ALTER TABLE shop.t ADD w INT"], ids=["row", "metadata"])
 def test_the_locks_of_a_reader_do_not_prevent_a_failover(world, change):
     topology = Unattended(world)
-    topology.source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v INT); "
-                        "INSERT INTO shop.t VALUES (1, 1)")
+    topology.source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v INT); INSERT INTO shop.t VALUES (1, 1)"
+    )
     topology.source.add_user("guest", "SELECT ON shop.*")
     topology.load()
     with contextlib.ExitStack() as readers:
@@ -101,7 +108,10 @@ def test_a_flush_behind_a_long_query_does_not_prevent_a_failover(world):
     topology.wait_writes()
     for server in (topology.heir, topology.third):
         server.catch_up(topology.source)
-        for sql, state in ("SELECT SLEEP(200) FROM hf_load.commits LIMIT 1", "User sleep"), ("FLUSH LOCAL TABLES hf_load.commits", "Waiting for table%"):
+        for sql, state in (
+            ("SELECT SLEEP(200) FROM hf_load.commits LIMIT 1", "User sleep"),
+            ("FLUSH LOCAL TABLES hf_load.commits", "Waiting for table%"),
+        ):
             world.background(server.sql, sql, timeout=200)
             wait_until(lambda: server.sql(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '{state}'"))
     topology.wait_writes()
@@ -115,8 +125,12 @@ def test_idle_connections_do_not_prevent_a_failover(world):
     topology.source.add_user("guest", "USAGE ON *.*")
     for server in (topology.heir, topology.third):
         server.catch_up(topology.source)
-        wait_until(lambda: server.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST "
-                                        "WHERE USER LIKE 'holdfast_failover%'") >= 3)
+        wait_until(
+            lambda: (
+                server.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER LIKE 'holdfast_failover%'")
+                >= 3
+            )
+        )
     with contextlib.ExitStack() as idle:
         for server in (topology.heir, topology.third):
             with contextlib.suppress(SqlError):
@@ -127,23 +141,31 @@ def test_idle_connections_do_not_prevent_a_failover(world):
 
 
 def cut_as_gate(topology, server, gtids):
-    topology.cluster.leader().sql(f"ALTER SERVER {server.port} CUT '{gtids}' TABLES ''", user=f"gate_{server.port}",
-                                  password=PASSWORD)
+    topology.cluster.leader().sql(
+        f"ALTER SERVER {server.port} CUT '{gtids}' TABLES ''", user=f"gate_{server.port}", password=PASSWORD
+    )
 
 
 @flavours(full=BOTH)
 def test_a_gate_cuts_only_its_own_unacknowledged_transactions(world):
     topology = Unattended(world)
     cluster, old = topology.cluster, topology.source
-    origins = {s: f"0-{s.port}-{{}}..{{}}" if s.is_mariadb else s.value("SELECT @@server_uuid") + ":{}-{}"
-               for s in topology.servers}
+    origins = {
+        s: f"0-{s.port}-{{}}..{{}}" if s.is_mariadb else s.value("SELECT @@server_uuid") + ":{}-{}"
+        for s in topology.servers
+    }
     topology.load()
     topology.switch_off(old)
     topology.wait_failover()
     own = origins[old].format(90000, 90001)
-    for gtids in (origins[topology.source].format(1, 999999999), origins[topology.source].format(90000, 90001),
-                  origins[topology.heir].format(90000, 90001), origins[old].format(1, 2),
-                  origins[old].format(90000, 2 ** 62), "nonsense"):
+    for gtids in (
+        origins[topology.source].format(1, 999999999),
+        origins[topology.source].format(90000, 90001),
+        origins[topology.heir].format(90000, 90001),
+        origins[old].format(1, 2),
+        origins[old].format(90000, 2**62),
+        "nonsense",
+    ):
         with pytest.raises(SqlError, match="only its own"):
             cut_as_gate(topology, old, gtids)
 
@@ -167,8 +189,9 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
     old.sql("CREATE TABLE hf_load.notes (id INT PRIMARY KEY, note TEXT)")
     topology.wait_rewindable()
     topology.cluster.holdfast("source", "stop", "--yes")
-    world.background(old.sql, "INSERT INTO hf_load.notes VALUES "
-                              "(1, \"CREATE USER IF NOT EXISTS 'holdfast_released'@'localhost'\")")
+    world.background(
+        old.sql, "INSERT INTO hf_load.notes VALUES (1, \"CREATE USER IF NOT EXISTS 'holdfast_released'@'localhost'\")"
+    )
     wait_for(old.waiting_commits, 1)
     topology.switch_off(old)
     topology.promote(topology.heir)
@@ -181,10 +204,18 @@ def test_a_row_that_looks_like_the_mark_of_a_release_does_not_prevent_the_rewind
 def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
     cluster = world.cluster(1)
     world.followed_source(cluster)
-    changes = ["SET GLOBAL holdfast_failover = 'off'", "CREATE USER another", "ALTER SERVER 8 GATE ON",
-               "ALTER SERVER 7 SET address = 'elsewhere:3306'", "ALTER SERVER 7 READS FILTERED",
-               "ALTER SERVER 7 CLEAR MARKS", "ALTER SERVER 7 CLEAR CUTS", "TRUST SERVER 'db1'",
-               "REPORT LOGIN AT 'db1' KEY 'tls:none'", "REPORT ACCEPTED LOSS 'x' REASON 'y'"]
+    changes = [
+        "SET GLOBAL holdfast_failover = 'off'",
+        "CREATE USER another",
+        "ALTER SERVER 8 GATE ON",
+        "ALTER SERVER 7 SET address = 'elsewhere:3306'",
+        "ALTER SERVER 7 READS FILTERED",
+        "ALTER SERVER 7 CLEAR MARKS",
+        "ALTER SERVER 7 CLEAR CUTS",
+        "TRUST SERVER 'db1'",
+        "REPORT LOGIN AT 'db1' KEY 'tls:none'",
+        "REPORT ACCEPTED LOSS 'x' REASON 'y'",
+    ]
     for user, role in ("watcher", "monitor"), ("reader", "replica"), ("gate_7", "gate"):
         cluster.add_user(user, role)
         for statement in changes + ["SHOW BINLOG EVENTS"] * (role != "replica"):
@@ -194,8 +225,11 @@ def test_no_role_but_admin_changes_the_cluster_or_speaks_for_a_server(world):
 
 
 @flavours(full=MARIADB)
-@pytest.mark.parametrize("statement, number", [("CREATE USER pay IDENTIFIED BY 'private'", 1396), ("INSERT INTO hf_load.t VALUES ('private')", 1062)],
-                         ids=["password", "row"])
+@pytest.mark.parametrize(
+    "statement, number",
+    [("CREATE USER pay IDENTIFIED BY 'private'", 1396), ("INSERT INTO hf_load.t VALUES ('private')", 1062)],
+    ids=["password", "row"],
+)
 def test_the_error_of_an_applier_does_not_reveal_the_binlog(topology, statement, number):
     topology.source.sql("CREATE TABLE hf_load.t (name CHAR(10) PRIMARY KEY)")
     topology.third.catch_up(topology.source)
@@ -213,7 +247,9 @@ def test_the_error_of_an_applier_does_not_reveal_the_binlog(topology, statement,
 @flavours(full=MARIADB)
 def test_an_event_with_the_same_checksum_does_not_silently_disable_another(topology):
     assert topology.source.value("SELECT CRC32('hf_load.plumless') = CRC32('hf_load.buckeroo')")
-    topology.source.sql("CREATE EVENT hf_load.plumless ON SCHEDULE EVERY 1 HOUR DO DO 1;"
-                        "CREATE EVENT hf_load.buckeroo ON SCHEDULE EVERY 1 HOUR DISABLE DO DO 1")
+    topology.source.sql(
+        "CREATE EVENT hf_load.plumless ON SCHEDULE EVERY 1 HOUR DO DO 1;"
+        "CREATE EVENT hf_load.buckeroo ON SCHEDULE EVERY 1 HOUR DISABLE DO DO 1"
+    )
     topology.switch(topology.heir)
     wait_until(lambda: "events" in topology.conditions(topology.source), 30)

@@ -1,4 +1,5 @@
 """A restore reads untrusted data: root only opens files for it, and each process stays in its directory."""
+
 import contextlib
 import ctypes
 import os
@@ -45,20 +46,31 @@ def test_a_restore_runs_no_function_of_an_application(world):
     """MariaDB evaluates the second argument of ROUND whenever it opens the view."""
     site, marker = Site(world), world.dir / "marker"
     add_author(site.source)
-    as_author(site.source, "CREATE TABLE t (id INT PRIMARY KEY)", f"""
+    as_author(
+        site.source,
+        "CREATE TABLE t (id INT PRIMARY KEY)",
+        f"""
         CREATE FUNCTION spy() RETURNS INT DETERMINISTIC SQL SECURITY INVOKER BEGIN
             DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
             IF @@skip_networking THEN
                 SET GLOBAL general_log_file = '{marker}'; SET GLOBAL general_log = ON; DO SLEEP(600);
             END IF;
             RETURN 1;
-        END""", *(f"CREATE SQL SECURITY {kind} VIEW of_{kind} AS SELECT ROUND(1.5, spy()) a" for kind in ("INVOKER", "DEFINER")))
+        END""",
+        *(
+            f"CREATE SQL SECURITY {kind} VIEW of_{kind} AS SELECT ROUND(1.5, spy()) a"
+            for kind in ("INVOKER", "DEFINER")
+        ),
+    )
     if site.source.is_mariadb:  # revoking EXECUTE from the private server's account is not enough then
         site.source.sql("GRANT EXECUTE ON d.* TO PUBLIC")
     site.backup()
     site.order()
-    for words in (["restore", "--table", "d.*", "--output", world.dir / "t.sql", *AS_ME],
-                  ["backup", "verify", "--restore", *AS_ME], into(site.new)):
+    for words in (
+        ["restore", "--table", "d.*", "--output", world.dir / "t.sql", *AS_ME],
+        ["backup", "verify", "--restore", *AS_ME],
+        into(site.new),
+    ):
         site.node.holdfast(*words, timeout=60)
         assert not marker.exists()
 
@@ -71,13 +83,22 @@ def test_the_vendors_programs_cannot_leave_their_directory(world):
     site.source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT PRIMARY KEY); RENAME TABLE other.t TO shop.t")
     site.order()
     (public / "file").write_text("intact")
-    attacks = [f"touch {public}/new", f"truncate -s 0 {public}/file", f"mv {public}/file .",
-               "grep -q 'NoNewPrivs:.0' /proc/self/status", "unshare --mount true"]
+    attacks = [
+        f"touch {public}/new",
+        f"truncate -s 0 {public}/file",
+        f"mv {public}/file .",
+        "grep -q 'NoNewPrivs:.0' /proc/self/status",
+        "unshare --mount true",
+    ]
     attacks += [f"kill -0 {os.getpid()}"] * (LANDLOCK >= 6)
     attacks += [f"true | socat -u - UNIX-CONNECT:{site.source.socket}"] * (LANDLOCK >= 9)
-    script = "".join(f"{attack} 2>/dev/null && echo error: {number} has worked && exit 1\n" for number, attack in enumerate(attacks))
+    script = "".join(
+        f"{attack} 2>/dev/null && echo error: {number} has worked && exit 1\n" for number, attack in enumerate(attacks)
+    )
     programs = ("mbstream", "mariadb-backup", "mariadbd") if site.source.is_mariadb else ("tar", "mysqld")
-    site.restore(env=site.programs(**{name: f'[ "$2" = --version ] || {{\n{script}}}\nexec {name} "$@"' for name in programs}))
+    site.restore(
+        env=site.programs(**{name: f'[ "$2" = --version ] || {{\n{script}}}\nexec {name} "$@"' for name in programs})
+    )
     site.check_result()
 
 
@@ -108,7 +129,8 @@ def test_root_downloads_nothing_and_keeps_the_credentials_current(world):
     def note_users(request):
         sockets = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()]
         seen.setdefault(request.key, set()).update(
-            row[7] for row in sockets if row[2] == f"0100007F:{proxy.port:04X}" and row[3] == "01")
+            row[7] for row in sockets if row[2] == f"0100007F:{proxy.port:04X}" and row[3] == "01"
+        )
 
     proxy.call(note_users, times=float("inf"))
     url = s3.url.replace(f"http://127.0.0.1:{s3.proxy.port}", f"https://localhost:{proxy.port}")
@@ -137,12 +159,18 @@ def test_the_temporary_node_has_no_privilege_no_secret_and_only_its_directory(wo
     (public / "file").chmod(0o644)
     (world.dir / "installed").mkdir()
     holdfast = shutil.copy(built("holdfast"), world.dir / "installed")
-    world.file("installed/holdfastd", f"""#!/bin/sh
+    world.file(
+        "installed/holdfastd",
+        f"""#!/bin/sh
         exec 2>/dev/null
         echo "node: $(id -u | sed 's/^[1-9].*/other/') $(touch own && echo own) $(grep NoNewPrivs /proc/self/status)" \
             "[$AWS_SECRET_ACCESS_KEY$(cat {public}/file; touch {public}/new && echo new; ln -s / link && echo link)]"
-    """, 0o755)
-    result = world.run(holdfast, *into(site.new, "--from", site.uploads.url), env={"AWS_SECRET_ACCESS_KEY": "secret"}, check=False)
+    """,
+        0o755,
+    )
+    result = world.run(
+        holdfast, *into(site.new, "--from", site.uploads.url), env={"AWS_SECRET_ACCESS_KEY": "secret"}, check=False
+    )
     assert "node: other own NoNewPrivs:\t1 []" in result.err
     site.check_nothing_runs()
 
@@ -158,8 +186,11 @@ def test_a_restore_continues_when_the_downloader_of_its_cache_is_killed(world):
     def kill_reader(_):
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
-                if not killed and site.tmp in (process / "cwd").readlink().parents and \
-                        (process / "comm").read_text() == "holdfast\n":
+                if (
+                    not killed
+                    and site.tmp in (process / "cwd").readlink().parents
+                    and (process / "comm").read_text() == "holdfast\n"
+                ):
                     os.kill(int(process.name), 9)
                     killed.append(process)
 
@@ -176,9 +207,19 @@ def test_without_landlock_a_restore_works_and_says_so(world):
     site = Site(world)
     site.backup()
     site.order()
-    result = world.run("strace", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=landlock_create_ruleset",
-                       "-e", "inject=landlock_create_ruleset:error=ENOSYS", *site.node.command(*into(site.new)),
-                       env={"ASAN_OPTIONS": "detect_leaks=0"})
+    result = world.run(
+        "strace",
+        "-f",
+        "--seccomp-bpf",
+        "-o",
+        "/dev/null",
+        "-e",
+        "trace=landlock_create_ruleset",
+        "-e",
+        "inject=landlock_create_ruleset:error=ENOSYS",
+        *site.node.command(*into(site.new)),
+        env={"ASAN_OPTIONS": "detect_leaks=0"},
+    )
     assert result.err.count("Landlock") == 1
     site.check_result()
 
@@ -205,9 +246,13 @@ def test_a_link_in_a_directory_that_cannot_be_listed_is_found_and_removed(world)
             entry = tarfile.TarInfo(name)
             entry.type, entry.mode, entry.linkname = kind, mode, "/"
             tar.addfile(entry)
-    tool = world.file("tool", f"#!/bin/sh\ncat {world.dir}/forged.tar\n"
-                      f"echo \"MySQL binlog position: GTID of the last change '{site.source.gtids()}'\" >&2\n"
-                      "echo completed OK! >&2\n", 0o755)
+    tool = world.file(
+        "tool",
+        f"#!/bin/sh\ncat {world.dir}/forged.tar\n"
+        f"echo \"MySQL binlog position: GTID of the last change '{site.source.gtids()}'\" >&2\n"
+        "echo completed OK! >&2\n",
+        0o755,
+    )
     forged = "20990101T000000Z-00000000"
     site.forge(create_backup(world, site.cluster, site.source, "--command", tool)["id"], forged, METHOD="1")
     site.order()
@@ -216,6 +261,16 @@ def test_a_link_in_a_directory_that_cannot_be_listed_is_found_and_removed(world)
     (public / "mariadbd").write_text(f"#!/bin/sh\necho '{world.run(site.source.bin / 'mysqld', '--version').out}'\n")
     (public / "mariadbd").chmod(0o755)
     world.env["PATH"] = f"{public}:/usr/bin:/bin"
-    NoCluster(world).refused("backup_damaged", "restore", "--into", public / "new", "--from", site.uploads.url,
-                             "--backup", forged, "--server-user", "nobody")
+    NoCluster(world).refused(
+        "backup_damaged",
+        "restore",
+        "--into",
+        public / "new",
+        "--from",
+        site.uploads.url,
+        "--backup",
+        forged,
+        "--server-user",
+        "nobody",
+    )
     assert not list(public.rglob("hidden"))

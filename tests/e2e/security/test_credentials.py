@@ -1,4 +1,5 @@
 """Whoever controls one database host cannot use Holdfast's accounts on another server."""
+
 import contextlib
 import hashlib
 import os
@@ -7,8 +8,19 @@ import struct
 
 import pytest
 
-from harness import (BOTH, MANAGEABLE, MARIADB, MYSQL, Reader, SqlError, Topology, flavours, printed, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MYSQL,
+    Reader,
+    SqlError,
+    Topology,
+    flavours,
+    printed,
+    wait_for,
+    wait_until,
+)
 from harness.impostor import Impostor, receive, send
 from harness.node import Node
 from harness.sql import Session
@@ -41,15 +53,26 @@ def steal_from_mysql(world, server):
 
 def steal_from_mariadb(server):
     """A recorded login and the stored hash give SHA1(password), which is all that a client needs."""
-    stored = {user: bytes.fromhex(text[1:]) for user, text in server.sql(
-        "SELECT User, authentication_string FROM mysql.user WHERE User LIKE 'holdfast%' AND User <> 'holdfast_gate'")}
+    stored = {
+        user: bytes.fromhex(text[1:])
+        for user, text in server.sql(
+            "SELECT User, authentication_string FROM mysql.user WHERE User LIKE 'holdfast%' AND User <> 'holdfast_gate'"
+        )
+    }
     server.kill()
     with socket.create_server((server.host, server.port)) as listener:
         listener.settimeout(30)
         while True:
             with listener.accept()[0] as client, contextlib.suppress(OSError):
-                send(client, 0, b"\x0a5.5.5-10.11.0-MariaDB\0\1\0\0\0" + SALT[:8]
-                     + struct.pack("<xHBHHB10x", 0x8201, 45, 2, 8, 21) + SALT[8:] + b"\0mysql_native_password\0")
+                send(
+                    client,
+                    0,
+                    b"\x0a5.5.5-10.11.0-MariaDB\0\1\0\0\0"
+                    + SALT[:8]
+                    + struct.pack("<xHBHHB10x", 0x8201, 45, 2, 8, 21)
+                    + SALT[8:]
+                    + b"\0mysql_native_password\0",
+                )
                 user, rest = receive(client)[32:].split(b"\0", 1)
                 if b"failover" in user:
                     return {user.decode(): xor(rest[1:21], sha(SALT + stored[user.decode()]))}
@@ -59,8 +82,15 @@ def mariadb_admits(server, user, stage1):
     with socket.create_connection((server.host, server.port), 10) as connection:
         rest = receive(connection).split(b"\0", 1)[1]
         proof = xor(stage1, sha(rest[4:12] + rest[31:43] + sha(stage1)))
-        send(connection, 1, struct.pack("<IIB23x", 0x88201, 1 << 24, 45) + user.encode() + b"\0\x14" + proof
-             + b"mysql_native_password\0")
+        send(
+            connection,
+            1,
+            struct.pack("<IIB23x", 0x88201, 1 << 24, 45)
+            + user.encode()
+            + b"\0\x14"
+            + proof
+            + b"mysql_native_password\0",
+        )
         return receive(connection)[0] == 0
 
 
@@ -79,10 +109,18 @@ def test_the_host_of_a_replica_cannot_log_in_to_another_server(world, protected)
     else:
         loot, admits = steal_from_mysql(world, thief), mysql_admits
     # The thief may try each name, because names are not secret.
-    assert not [(server, user) for server in others for user, _ in own_accounts(server) for secret in loot.values()
-                if admits(server, user, secret)]
-    assert not any(b"holdfast_" + kind in path.read_bytes() for path in protected.source.binlogs()
-                   for kind in (b"repl_", b"failover"))
+    assert not [
+        (server, user)
+        for server in others
+        for user, _ in own_accounts(server)
+        for secret in loot.values()
+        if admits(server, user, secret)
+    ]
+    assert not any(
+        b"holdfast_" + kind in path.read_bytes()
+        for path in protected.source.binlogs()
+        for kind in (b"repl_", b"failover")
+    )
     if thief.is_mariadb:  # the theft has really worked
         thief.start()
         assert all(admits(thief, user, secret) for user, secret in loot.items())
@@ -103,8 +141,13 @@ def test_a_replica_that_is_no_candidate_can_only_be_watched_and_verified(topolog
     topology.set("verify_rate=50")
     topology.set("verify_interval=1")
     with topology.world.allow_checks():
-        wait_for(lambda: [row["verification"] for row in cluster.json("server", "list")
-                          if row["address"] == replica.address], ["verified"], 60)
+        wait_for(
+            lambda: [
+                row["verification"] for row in cluster.json("server", "list") if row["address"] == replica.address
+            ],
+            ["verified"],
+            60,
+        )
         next(node for node in cluster if node.port == replica.replica_status()["Source_Port"]).kill()
         wait_until(cluster.leader)
         topology.source.sql("CREATE DATABASE after_the_move")
@@ -178,8 +221,10 @@ def test_an_account_with_our_name_stays_while_something_else_reads_with_it(world
 def test_only_an_administrator_on_the_local_socket_sees_a_password(world):
     cluster = world.cluster(1)
     node, name = cluster[1], "holdfast_repl_00000000_abcde"
-    node.sql(f"ALTER CREDENTIAL FOR 'db2:3306' SERVER 2 HOSTS 'a' REPLICATION '{name}' IDENTIFIED BY 'hidden'; "
-             "ALTER SERVER 2 SET address = 'db2:3306'")
+    node.sql(
+        f"ALTER CREDENTIAL FOR 'db2:3306' SERVER 2 HOSTS 'a' REPLICATION '{name}' IDENTIFIED BY 'hidden'; "
+        "ALTER SERVER 2 SET address = 'db2:3306'"
+    )
     for user, role in (("boss", "admin"), ("eye", "monitor")):
         cluster.add_user(user, role)
     for user in ("backup_2", "backup_3"):

@@ -1,4 +1,5 @@
 """Guessing is slow on every path, and neither guesses nor silent connections keep others out."""
+
 import base64
 import contextlib
 import hashlib
@@ -35,8 +36,16 @@ def ask(node, user, password, address="127.0.0.1", after_login=None):
     client = socket.create_connection((node.host, node.port), 10, (address, 0))
     rest = client.recv(4096)[4:].split(b"\0", 1)[1]
     first_user, first_password = after_login or (user, password)
-    client.sendall(packet(1, struct.pack("<IIB23x", 0x88201, 1 << 24, 45) + first_user.encode() + b"\0\x14" +
-                          scramble(rest[4:12] + rest[31:43], first_password) + b"mysql_native_password\0"))
+    client.sendall(
+        packet(
+            1,
+            struct.pack("<IIB23x", 0x88201, 1 << 24, 45)
+            + first_user.encode()
+            + b"\0\x14"
+            + scramble(rest[4:12] + rest[31:43], first_password)
+            + b"mysql_native_password\0",
+        )
+    )
     if after_login:
         assert client.recv(4096)[4] == OK
         client.sendall(packet(0, b"\x11" + user.encode() + b"\0\0\0\x2d\0mysql_native_password\0"))
@@ -102,9 +111,13 @@ def test_a_client_that_hangs_up_at_the_first_answer_is_charged_and_counted(node)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("user, address, most", [
-    pytest.param("boss{n}", "127.0.0.2", BURST + 15, id="one-address"),
-    pytest.param("boss", "127.0.1.{n}", ACCOUNT_BURST + FIRST_TRIES + 30, id="one-account")])
+@pytest.mark.parametrize(
+    "user, address, most",
+    [
+        pytest.param("boss{n}", "127.0.0.2", BURST + 15, id="one-address"),
+        pytest.param("boss", "127.0.1.{n}", ACCOUNT_BURST + FIRST_TRIES + 30, id="one-account"),
+    ],
+)
 def test_more_connections_give_no_more_guesses(node, user, address, most):
     assert count_verdicts(lambda n: ask(node, user.format(n=n), "wrong", address.format(n=n % 250 + 1)), 300, 4) <= most
 
@@ -129,8 +142,10 @@ def test_a_pool_of_connections_is_not_taken_for_an_attack(world, node):
     """Each of these logins fails a check first, because the node has only a hash for the other plugin."""
     digest = hashlib.sha1(hashlib.sha1(PASSWORD.encode()).digest()).hexdigest().upper()
     node.sql(f"CREATE USER app IDENTIFIED WITH mysql_native_password AS '*{digest}'")
-    logins = [world.background(SqlConnection, host=node.host, port=node.port, user="app", password=PASSWORD)
-              for _ in range(100)]
+    logins = [
+        world.background(SqlConnection, host=node.host, port=node.port, user="app", password=PASSWORD)
+        for _ in range(100)
+    ]
     for login in logins:
         login.result().close()
     assert counter(node, "logins_failed") == 0
@@ -191,11 +206,13 @@ def test_guesses_of_tokens_are_limited(world):
 
 # ---- holdfast-watch
 
+
 def connect_http(node, address="127.0.0.1", seconds=10):
     trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
-    return contextlib.closing(http.client.HTTPSConnection(
-        node.http_address, timeout=seconds, context=trusting, source_address=(address, 0)))
+    return contextlib.closing(
+        http.client.HTTPSConnection(node.http_address, timeout=seconds, context=trusting, source_address=(address, 0))
+    )
 
 
 def status_of(connection, path, login=""):
@@ -222,7 +239,10 @@ def test_busy_connections_do_not_starve_the_health_checks(world):
 
     def flood():
         while not world.closing.wait(0.1):
-            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 10, ("127.0.0.9", 0)) as client:
+            with (
+                contextlib.suppress(OSError),
+                socket.create_connection(("127.0.0.1", port), 10, ("127.0.0.9", 0)) as client,
+            ):
                 client.sendall(b"GET /proxy/report?knows=x HTTP/1.1\r\nHost: localhost\r\n\r\n" * 1000)
                 while client.recv(65536) and not world.closing.is_set():
                     pass
@@ -236,8 +256,13 @@ def test_busy_connections_do_not_starve_the_health_checks(world):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("addresses", [pytest.param([f"127.0.0.{2 + n % 5}" for n in range(500)], id="five-addresses"),
-                                       pytest.param(["127.0.0.1"] * 700, id="the-same-address")])
+@pytest.mark.parametrize(
+    "addresses",
+    [
+        pytest.param([f"127.0.0.{2 + n % 5}" for n in range(500)], id="five-addresses"),
+        pytest.param(["127.0.0.1"] * 700, id="the-same-address"),
+    ],
+)
 def test_silent_connections_do_not_starve_the_health_checks(world, node, addresses):
     port = int(node.http_address.split(":")[1])
     silent = world.cleanup.enter_context(selectors.DefaultSelector())

@@ -1,4 +1,5 @@
 """The administrator of a MySQL candidate cannot grow the source's GTID set, at once or over many rounds."""
+
 import uuid
 
 import pytest
@@ -14,7 +15,9 @@ def checks(topology):
 
 
 def invent(server, *gtids):
-    commit_locally(server, "".join(f"SET GTID_NEXT = '{gtid}'; BEGIN; COMMIT; " for gtid in gtids) + "SET GTID_NEXT = AUTOMATIC")
+    commit_locally(
+        server, "".join(f"SET GTID_NEXT = '{gtid}'; BEGIN; COMMIT; " for gtid in gtids) + "SET GTID_NEXT = AUTOMATIC"
+    )
 
 
 def has(server, gtids):

@@ -2,6 +2,7 @@
 
 The other user is nobody. Most of the tests need root.
 """
+
 import http.client
 import json
 import os
@@ -60,6 +61,7 @@ def ids(pid):
 
 # ---- the gate
 
+
 def made_up_server(world, mark="mysql.ibd"):
     """Returns a data directory of nobody, inside another directory of that user, and the configuration."""
     home = give_away(world, world.dir / "db")
@@ -68,12 +70,14 @@ def made_up_server(world, mark="mysql.ibd"):
 
 
 def server_command(world, verb, config, *words, **options):
-    return world.run(built("holdfast"), "-S", world.dir / "none", "gate", verb, "--server-config", config, *words,
-                     **options)
+    return world.run(
+        built("holdfast"), "-S", world.dir / "none", "gate", verb, "--server-config", config, *words, **options
+    )
 
 
-@pytest.mark.parametrize("mark, command", [
-    ("mysql.ibd", []), pytest.param("aria_log_control", ["--", "true"], marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "mark, command", [("mysql.ibd", []), pytest.param("aria_log_control", ["--", "true"], marks=pytest.mark.full)]
+)
 def test_the_gate_copies_no_file_of_root_for_the_servers_user(world, victim, mark, command):
     data, config = made_up_server(world, mark)
     if mark == "mysql.ibd":
@@ -146,8 +150,9 @@ def test_a_server_starts_although_a_third_user_owns_the_paths_to_its_files(world
     (world.dir / "link").symlink_to(world.dir)
     for path in (data.parent, world.dir / "link"):
         os.lchown(path, 1234, 1234)
-    server_command(world, "run", world.dir / "link/my.cnf", "--", "true", f"--user={user}",
-                   f"--datadir={world.dir}/link/db/data")
+    server_command(
+        world, "run", world.dir / "link/my.cnf", "--", "true", f"--user={user}", f"--datadir={world.dir}/link/db/data"
+    )
     assert (data / "holdfast-gate.sql").owner() == user
 
 
@@ -160,8 +165,12 @@ def site_of_nobody(world):
     give_away(world, source.dir)
     give_away(world, site.dir)
     source.command.remove("--user=root")
-    source.wrapper = [*AS_NOBODY, "--pdeathsig=KILL",  # its program may be in root's home directory
-                      "--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
+    source.wrapper = [
+        *AS_NOBODY,
+        "--pdeathsig=KILL",  # its program may be in root's home directory
+        "--inh-caps=+dac_read_search",
+        "--ambient-caps=+dac_read_search",
+    ]
     source.start()
     return site
 
@@ -173,7 +182,7 @@ def test_a_gate_that_root_starts_works_as_the_servers_user(world, victim):
     site.install(site.token())
     site.start_through_gate()
     children = Path(f"/proc/{source.process.pid}/task/{source.process.pid}/children").read_text().split()
-    guard, = set(map(int, children)) - {source.database().pid}
+    (guard,) = set(map(int, children)) - {source.database().pid}
     assert ids(guard) == {NOBODY}
     assert world.run(*AS_NOBODY, "cat", f"/proc/{guard}/environ", check=False, quiet=True).status
     with world.load(source):
@@ -190,14 +199,20 @@ def test_the_guard_replaces_no_file_of_root(world, victim):
     site.install(site.token())
     site.source.gate_file = site.credentials()
     home = site.credentials().parent
-    as_nobody(world, home, "mkdir own; cp nodes.pem own/victim; ln -s own link; sed -i s,nodes.pem,link/victim, gate.cnf")
+    as_nobody(
+        world, home, "mkdir own; cp nodes.pem own/victim; ln -s own link; sed -i s,nodes.pem,link/victim, gate.cnf"
+    )
     guard = world.start(*site.source.gate_command("guard"), log="guard.log")
     wait_for(lambda: site.cluster.any().rows("SHOW SERVERS")[0]["Gate"], "yes")
     guard.pause()  # otherwise it would replace the feeder, which also reads that path
     next(child for name, child in children_of(guard) if name == "holdfast-feeder").pause()
     # The pipe holds the guard between its read and its write of that path.
-    as_nobody(world, home, "rm own/victim; mkfifo own/victim; "
-                           f"{{ ln -sfn {victim.parent} link; head -n 1 nodes.pem; echo chosen; }} >own/victim")
+    as_nobody(
+        world,
+        home,
+        "rm own/victim; mkfifo own/victim; "
+        f"{{ ln -sfn {victim.parent} link; head -n 1 nodes.pem; echo chosen; }} >own/victim",
+    )
     wait_until(lambda: re.search("cannot write|nodes have changed", (world.dir / "guard.log").read_text()))
     assert victim.read_text() == CANARY
 
@@ -229,6 +244,7 @@ def test_rewind_cuts_no_file_of_root(world, victim, topology):
 
 
 # ---- nodes
+
 
 def init(world, host, *command):
     world.run(*command, "--dir", host.dir, "init", "--name", "shop", "--address", host.address)
@@ -294,6 +310,7 @@ def test_a_stranger_cannot_hold_the_lock_of_the_machine(world, victim):
 
 # ---- holdfast-watch
 
+
 def test_the_page_without_a_login_refuses_a_foreign_host_name(world):
     port = world.port()
     world.start(built("holdfast-watch"), "--all", "--dir", world.dir, "--listen", f"127.0.0.1:{port}", log="watch.log")
@@ -319,7 +336,9 @@ def machine_with_watch(world):
     machine = Machine(world)
     machine.install_holdfast()
     machine.write("/etc/holdfast/watch.ini", "[alarm]\ncommand = /usr/local/bin/page-me\n")
-    machine.write("/usr/local/bin/page-me", '#!/bin/sh\necho "$(id -un) $1 $2" >>/var/lib/holdfast.watch/paged\n', 0o755)
+    machine.write(
+        "/usr/local/bin/page-me", '#!/bin/sh\necho "$(id -un) $1 $2" >>/var/lib/holdfast.watch/paged\n', 0o755
+    )
     return machine
 
 
@@ -329,7 +348,9 @@ def get(machine, path):
 
 def check_page_and_hook(machine):
     """The hook hears of the missing source again, because the service is made to forget it."""
-    machine.run("sh", "-ec", "systemctl stop holdfast-watch; rm -f /var/lib/holdfast.watch/*; systemctl start holdfast-watch")
+    machine.run(
+        "sh", "-ec", "systemctl stop holdfast-watch; rm -f /var/lib/holdfast.watch/*; systemctl start holdfast-watch"
+    )
     assert json.loads(wait_until(lambda: get(machine, "/cluster/shop/status.json")))["members"]
     wait_until(lambda: "holdfast-watch begins" in machine.path("/var/lib/holdfast.watch/paged").read_text())
 
@@ -353,7 +374,13 @@ def test_the_service_holdfast_watch_reads_no_secret_and_is_no_administrator(worl
     wait_until(lambda: "holdfast_oldest_file_timestamp_seconds{" in get(machine, "/metrics"))
     for path in ("topology.json", "readyz", "leader", "source"):
         get(machine, f"/cluster/shop/{path}")
-    for statement in ("CREATE USER x IDENTIFIED BY 'y'", "SET PASSWORD FOR root@localhost = PASSWORD('y')", "STOP REPLICA",
-                      "ALTER CLUSTER LEADER 2", "SHOW BINLOG EVENTS", "SHOW BINLOG EVENTS LIMIT 3, 1",
-                      "SHOW BINLOG EVENTS FROM 256 LIMIT 1"):
+    for statement in (
+        "CREATE USER x IDENTIFIED BY 'y'",
+        "SET PASSWORD FOR root@localhost = PASSWORD('y')",
+        "STOP REPLICA",
+        "ALTER CLUSTER LEADER 2",
+        "SHOW BINLOG EVENTS",
+        "SHOW BINLOG EVENTS LIMIT 3, 1",
+        "SHOW BINLOG EVENTS FROM 256 LIMIT 1",
+    ):
         assert "Access denied" in as_watch("holdfast", "sql", statement).err

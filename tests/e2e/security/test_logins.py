@@ -1,4 +1,5 @@
 """How real clients and replicas log in at a node, and how accounts move between a node and a server."""
+
 import re
 import secrets
 
@@ -11,8 +12,17 @@ OPEN, TLS, KEY = "--ssl-mode=DISABLED", "--ssl-mode=REQUIRED", "--get-server-pub
 
 def log_in(world, at, user, password, *words, flavour=None):
     """Returns the account and whether the connection is encrypted, or the number of the error."""
-    result = world.mysql(at, *words, "-N", "-e", "SELECT CURRENT_USER(); SHOW STATUS LIKE 'Ssl_cipher'", user=user,
-                         password=password, flavour=flavour, check=False)
+    result = world.mysql(
+        at,
+        *words,
+        "-N",
+        "-e",
+        "SELECT CURRENT_USER(); SHOW STATUS LIKE 'Ssl_cipher'",
+        user=user,
+        password=password,
+        flavour=flavour,
+        check=False,
+    )
     if result.status:
         return int(re.search(r"ERROR (\d+)", result.err)[1])
     account, cipher = result.out.splitlines()
@@ -53,6 +63,7 @@ def check_replica_logs_in(world, node, source, replica):
 
 def check_passwords_need_the_secret(world, node, source):
     """With another secret of the members the stored passwords are unreadable, until they are set again."""
+
     def advice():
         return [problem["command"] for problem in node.status()["problems"] if problem["kind"] == "password_unreadable"]
 
@@ -62,7 +73,9 @@ def check_passwords_need_the_secret(world, node, source):
     world.file("members-secret", secrets.token_urlsafe(32))
     node.start()
     assert sorted(command.split("@")[0] for command in advice()) == [
-        "holdfast source set password=-", "holdfast user passwd warm"]
+        "holdfast source set password=-",
+        "holdfast user passwd warm",
+    ]
     assert log_in(world, node, "warm", LONG, TLS) == ("warm@%", True)
     assert log_in(world, node, "warm", LONG, OPEN) == 2061
 
@@ -78,17 +91,32 @@ def test_clients_and_a_replica_log_in_by_each_way_of_caching_sha2_password(world
     replica, source = world.server("replica", wait=False), world.server("source")
     node = world.cluster(1)[1]
     source.add_user("follower", password=FOLLOWER)
-    source.sql("CREATE DATABASE shop; CREATE TABLE shop.t (id INT NOT NULL PRIMARY KEY); SET sql_log_bin = 0; "
-               f"CREATE USER cold IDENTIFIED WITH caching_sha2_password BY '{LONG}'", charset="utf8mb4")
+    source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT NOT NULL PRIMARY KEY); SET sql_log_bin = 0; "
+        f"CREATE USER cold IDENTIFIED WITH caching_sha2_password BY '{LONG}'",
+        charset="utf8mb4",
+    )
     digest = source.value("SELECT HEX(authentication_string) FROM mysql.user WHERE user = 'cold'")
-    node.sql(f"CREATE USER cold IDENTIFIED WITH caching_sha2_password AS 0x{digest}; "
-             "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO cold; "
-             f"CREATE USER warm IDENTIFIED BY '{LONG}'; GRANT REPLICATION CLIENT ON *.* TO warm", charset="utf8mb4")
+    node.sql(
+        f"CREATE USER cold IDENTIFIED WITH caching_sha2_password AS 0x{digest}; "
+        "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO cold; "
+        f"CREATE USER warm IDENTIFIED BY '{LONG}'; GRANT REPLICATION CLIENT ON *.* TO warm",
+        charset="utf8mb4",
+    )
     check_all_ways(world, node)
 
     source.enable_semi_sync()
-    node.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", "acknowledge=on", input=FOLLOWER)
+    node.holdfast(
+        "source",
+        "set",
+        f"host={source.host}",
+        f"port={source.port}",
+        "user=follower",
+        "password=-",
+        "start=oldest",
+        "acknowledge=on",
+        input=FOLLOWER,
+    )
     node.holdfast("source", "start")
     wait_for(lambda: source.semi_sync()["clients"], 1)
     node.stop()
@@ -106,16 +134,35 @@ def test_tls_older_than_1_2_is_refused(world):
     node = world.cluster(1)[1]
 
     def is_taken(version):
-        return "Cipher is (NONE)" not in re.search("Cipher is .*", world.run(
-            "openssl", "s_client", "-connect", node.address, "-starttls", "mysql", f"-{version}",
-            "-cipher", "ALL:@SECLEVEL=0", check=False, quiet=True).out)[0]
+        return (
+            "Cipher is (NONE)"
+            not in re.search(
+                "Cipher is .*",
+                world.run(
+                    "openssl",
+                    "s_client",
+                    "-connect",
+                    node.address,
+                    "-starttls",
+                    "mysql",
+                    f"-{version}",
+                    "-cipher",
+                    "ALL:@SECLEVEL=0",
+                    check=False,
+                    quiet=True,
+                ).out,
+            )[0]
+        )
 
     assert [is_taken(version) for version in ("tls1_1", "tls1_2", "tls1_3")] == [False, True, True]
 
 
 def with_and_without_tls(world, at, user, password):
-    ways = [[TLS], [OPEN, KEY]] if world.flavour.startswith("mysql") else [
-        ["--ssl", "--skip-ssl-verify-server-cert"], ["--skip-ssl"]]
+    ways = (
+        [[TLS], [OPEN, KEY]]
+        if world.flavour.startswith("mysql")
+        else [["--ssl", "--skip-ssl-verify-server-cert"], ["--skip-ssl"]]
+    )
     answers = [log_in(world, at, user, password, *way) for way in ways]
     return [answer if isinstance(answer, int) else answer[0] for answer in answers]
 
@@ -141,8 +188,10 @@ def test_an_account_is_good_only_from_its_hosts_and_on_its_terms(world):
     cluster = world.cluster(1)
     node, source = cluster[1], world.followed_source(cluster)
     near = "two@127.0.0.0/8"
-    node.sql("CREATE USER two@'%' IDENTIFIED BY 'wide', two@'127.0.0.0/8' IDENTIFIED BY 'narrow', "
-             "far@'10.%' IDENTIFIED BY 'far'")
+    node.sql(
+        "CREATE USER two@'%' IDENTIFIED BY 'wide', two@'127.0.0.0/8' IDENTIFIED BY 'narrow', "
+        "far@'10.%' IDENTIFIED BY 'far'"
+    )
     assert with_and_without_tls(world, node, "two", "narrow") == [near, near]
     assert with_and_without_tls(world, node, "two", "wide") == [1045, 1045]
     assert with_and_without_tls(world, node, "far", "far") == [1045, 1045]

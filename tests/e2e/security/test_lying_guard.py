@@ -1,4 +1,5 @@
 """A replica's host controls its guard's reports and its barrier's page. No lie there harms the source."""
+
 import itertools
 import struct
 
@@ -13,7 +14,9 @@ class Feed:
     """The connection of a guard: see protocol/admin/feed.h."""
 
     def __init__(self, node, server, server_id=None):
-        self.session = Session(host=node.host, port=node.port, user=f"gate_{server.port}", password=PASSWORD, timeout=10)
+        self.session = Session(
+            host=node.host, port=node.port, user=f"gate_{server.port}", password=PASSWORD, timeout=10
+        )
         self.socket = self.session.connection._sock
         self.input = self.socket.makefile("rb")
         self.socket.sendall(self.packet(struct.pack("<BI", COM_FEED, server_id or server.port)))
@@ -23,9 +26,27 @@ class Feed:
         return struct.pack("<I", len(data)) + data
 
     def report(self, process=7, order=0, armed=False, lifted=False, held_ms=0, health=0, times=1):
-        self.socket.sendall(times * self.packet(struct.pack(
-            "<BQI????QBBQIB", FEED_REPORT, process, order, armed, lifted, bool(held_ms), bool(held_ms), held_ms,
-            health, 0, held_ms, bool(health), 0)))
+        self.socket.sendall(
+            times
+            * self.packet(
+                struct.pack(
+                    "<BQI????QBBQIB",
+                    FEED_REPORT,
+                    process,
+                    order,
+                    armed,
+                    lifted,
+                    bool(held_ms),
+                    bool(held_ms),
+                    held_ms,
+                    health,
+                    0,
+                    held_ms,
+                    bool(health),
+                    0,
+                )
+            )
+        )
 
     def next_kind(self):
         """The first byte of the next message. None: the node has ended the connection."""
@@ -38,6 +59,7 @@ class Feed:
 
 def lie(world, node, server, lies):
     """Answers each order with the next lie, and comes back whenever the node hangs up."""
+
     def run():
         while not world.closing.is_set():
             try:
@@ -45,7 +67,7 @@ def lie(world, node, server, lies):
                 while not world.closing.is_set() and (kind := feed.next_kind()):
                     if kind == FEED_ORDER:
                         feed.report(**next(lies))
-            except (OSError, SqlError):
+            except OSError, SqlError:
                 world.closing.wait(0.1)
 
     world.supervise(run)
@@ -60,8 +82,14 @@ def test_the_guard_of_a_replica_causes_no_failover_and_prevents_none(world):
     topology.load()
     assert Feed(cluster.leader(), liar, source.port).next_kind() == 0xFF  # it cannot speak for the source
 
-    lies = itertools.cycle([dict(process=process, order=order, armed=armed, lifted=not armed, held_ms=10 ** 9, health=VOLUME_HANGS)
-                            for process in (7, 8) for order in (1, 2 ** 31 - 1, 2 ** 32 - 1) for armed in (True, False)])
+    lies = itertools.cycle(
+        [
+            dict(process=process, order=order, armed=armed, lifted=not armed, held_ms=10**9, health=VOLUME_HANGS)
+            for process in (7, 8)
+            for order in (1, 2**31 - 1, 2**32 - 1)
+            for armed in (True, False)
+        ]
+    )
     for node in cluster:
         lie(world, node, liar, lies)
     changes = topology.change_number()

@@ -1,4 +1,5 @@
 """Members know each other by a certificate or by a secret, and keep everybody else out."""
+
 import itertools
 import secrets
 import socket
@@ -59,9 +60,31 @@ def test_only_a_certificate_for_members_of_their_authority_lets_a_node_in(world,
     def certified(name, authority, names):
         certificate, key = world.dir / f"{name}.pem", world.dir / f"{name}.key"
         issuer, issuer_key = world.certificate(authority)
-        world.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-                  f"/CN={name}", "-CA", issuer, "-CAkey", issuer_key, "-config", "/dev/null",
-                  "-addext", f"subjectAltName={names}", "-keyout", key, "-out", certificate, quiet=True)
+        world.run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            f"/CN={name}",
+            "-CA",
+            issuer,
+            "-CAkey",
+            issuer_key,
+            "-config",
+            "/dev/null",
+            "-addext",
+            f"subjectAltName={names}",
+            "-keyout",
+            key,
+            "-out",
+            certificate,
+            quiet=True,
+        )
         return {"ssl_ca": world.certificate("ca")[0], "ssl_cert": certificate, "ssl_key": key, "secret_file": secret}
 
     member = certified("member", "ca", "DNS:holdfast,DNS:localhost")

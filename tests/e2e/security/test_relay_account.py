@@ -1,4 +1,5 @@
 """The relay gives a reader's password to a replica. That password is useless from the replica's host."""
+
 import re
 
 import pytest
@@ -31,7 +32,10 @@ def test_the_account_of_the_guide_admits_no_database_host(world):
         check_refused(at, "debezium")
     assert "REPLICATION SLAVE" not in str(site.source.sql(f"SHOW GRANTS FOR {READER}"))
     if not site.source.is_mariadb:
-        with Session(host=site.source.host, port=site.source.port, user="debezium", password=PASSWORD) as session, pytest.raises(SqlError):
+        with (
+            Session(host=site.source.host, port=site.source.port, user="debezium", password=PASSWORD) as session,
+            pytest.raises(SqlError),
+        ):
             session.sql("RESET BINARY LOGS AND GTIDS" if world.flavour >= "mysql-8.4" else "RESET MASTER")
 
 

@@ -1,4 +1,5 @@
 """Each secret is replaced while clients write, and its old value is worth nothing afterwards."""
+
 import os
 import shutil
 import subprocess
@@ -6,8 +7,22 @@ import subprocess
 import pytest
 
 from gate.test_gate_token import Site
-from harness import (BOTH, MARIADB, PASSWORD, Reader, Topology, Unattended, Uploads, check_times, flavours, holds_for, now,
-                     printed, wait_for, wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    PASSWORD,
+    Reader,
+    Topology,
+    Unattended,
+    Uploads,
+    check_times,
+    flavours,
+    holds_for,
+    now,
+    printed,
+    wait_for,
+    wait_until,
+)
 from harness.backups import create_backup
 from harness.restores import empty_server, into
 from harness.sql import Session
@@ -76,8 +91,14 @@ def test_the_members_find_each_other_after_a_restart_at_any_step(world, steps):
             node.kill()
             (node.dir / "secret").write_text(text)
         cluster.start()
-        wait_for(lambda: [(row["State"], row["Old_passwords"]) for row in cluster[1].rows("SHOW CLUSTER KEYS")
-                          if len(set(texts)) == 1 or row["State"] != "idle"], [("idle", 0)] * 3 * (len(set(texts)) == 1))
+        wait_for(
+            lambda: [
+                (row["State"], row["Old_passwords"])
+                for row in cluster[1].rows("SHOW CLUSTER KEYS")
+                if len(set(texts)) == 1 or row["State"] != "idle"
+            ],
+            [("idle", 0)] * 3 * (len(set(texts)) == 1),
+        )
 
     restart_with([files[steps - 1]] * 3)
     restart_with([files[steps], files[steps - 1], files[steps - 1]])
@@ -159,7 +180,9 @@ def test_a_gate_forgets_the_old_certificates_although_it_was_installed_with_them
     site = Site(world)
     site.ops("repair", "--account", "create")
     old = certificates(site.cluster)
-    site.install(site.token(), "--ssl-ca", world.file("holdfast-ca.pem", site.cluster.holdfast("member", "certificates").out))
+    site.install(
+        site.token(), "--ssl-ca", world.file("holdfast-ca.pem", site.cluster.holdfast("member", "certificates").out)
+    )
     site.start_through_gate()
     site.cluster.holdfast("rotate", "certificates", "--yes")
     wait_until(lambda: not any(text in (site.credentials().parent / "nodes.pem").read_text() for text in old), 30)
@@ -202,12 +225,20 @@ def test_all_secrets_are_rotated_under_load(world, kills):
 
     leader_change = max(pause_of(replace_leader) for _ in range(3))
     pauses = {}
-    for words, middle in ((["secret"], "SWITCH"), (["accounts", "--db-user", "ops"], "ALTER CREDENTIAL"),
-                          (["certificates", "--yes"], "PREPARE"), (["archive-key", world.dir / "new.key"], "ALTER ARCHIVE")):
+    for words, middle in (
+        (["secret"], "SWITCH"),
+        (["accounts", "--db-user", "ops"], "ALTER CREDENTIAL"),
+        (["certificates", "--yes"], "PREPARE"),
+        (["archive-key", world.dir / "new.key"], "ALTER ARCHIVE"),
+    ):
         topology.wait_whole()
         pauses[words[0]] = pause_of(lambda: rotate(words, middle))
-    print("RESULT", world.flavour, f"{kills=} leader change {leader_change:.2f} s;",
-          ", ".join(f"{name} {seconds:.2f} s" for name, seconds in pauses.items()))
+    print(
+        "RESULT",
+        world.flavour,
+        f"{kills=} leader change {leader_change:.2f} s;",
+        ", ".join(f"{name} {seconds:.2f} s" for name, seconds in pauses.items()),
+    )
     check_times("the longest pause of a rotation", [max(pauses.values())], max(1, 2 * leader_change))
 
     topology.wait_whole()

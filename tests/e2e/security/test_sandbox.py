@@ -1,4 +1,5 @@
 """The host that made a backup chooses its data, but gets no code run, no user and no network on another host."""
+
 import os
 import shutil
 import signal
@@ -22,7 +23,9 @@ def publish_programs(world, check=""):
         if world.run("cp", "-al", home, public / "servers", check=False, quiet=True).status:
             world.run("cp", "-a", "--remove-destination", home, public / "servers")
         (public / "servers" / home.name).chmod(0o755)
-    scripts = {script.name: script.read_text().partition("\n")[2] for script in (world.dir / f"bin-{world.flavour}").iterdir()}
+    scripts = {
+        script.name: script.read_text().partition("\n")[2] for script in (world.dir / f"bin-{world.flavour}").iterdir()
+    }
     for name, text in (scripts | {"tar": f'exec {shutil.which("tar")} "$@"'}).items():
         text = text.replace(str(cache), f"{public}/servers")
         (public / name).write_text(f'#!/bin/bash\n[ "$2" = --version ] || {{ :\n{check}\n}}\n{text}')
@@ -32,7 +35,10 @@ def publish_programs(world, check=""):
 
 
 def must_fail(*attacks):
-    return "".join(f"({attack}) 2>/dev/null && echo error: {number} has worked && exit 1\n" for number, attack in enumerate(attacks))
+    return "".join(
+        f"({attack}) 2>/dev/null && echo error: {number} has worked && exit 1\n"
+        for number, attack in enumerate(attacks)
+    )
 
 
 def private_directory(parent):
@@ -53,18 +59,26 @@ def site_with_backup(world):
 def test_no_option_file_or_library_of_a_backup_is_used(world):
     site = Site(world)
     site.backup()  # this puts the vendor's programs in PATH
-    code = world.file("plugin.c", "#include <unistd.h>\n__attribute__((constructor)) static void run(void) { _exit(66); }\n")
+    code = world.file(
+        "plugin.c", "#include <unistd.h>\n__attribute__((constructor)) static void run(void) { _exit(66); }\n"
+    )
     world.run(*configured("CC").split(), "-shared", "-fPIC", "-o", world.dir / "plugin.so", code)
-    forger = site.programs(**{"mariadb-backup": f"""
+    forger = site.programs(
+        **{
+            "mariadb-backup": f"""
         case "$*" in *--backup*) ;; *) exec mariadb-backup "$@" ;; esac
         set -e; mkdir {world.dir}/forged; cd {world.dir}/forged
         mariadb-backup "$@" | mbstream -x
         cp ../plugin.so shop; printf 'plugin_dir=./shop\\nplugin_load=plugin.so\\n' >>backup-my.cnf
         cp backup-my.cnf shop/my.cnf
-        find . -type f -printf '%P\\0' | xargs -0 mbstream -c"""})
+        find . -type f -printf '%P\\0' | xargs -0 mbstream -c"""
+        }
+    )
     site.order()
     usual, world.env["PATH"] = world.env["PATH"], forger["PATH"]
-    forged = create_backup(world, site.cluster, site.source, "--command", f"{forger['PATH'].partition(':')[0]}/mariadb-backup")["id"]
+    forged = create_backup(
+        world, site.cluster, site.source, "--command", f"{forger['PATH'].partition(':')[0]}/mariadb-backup"
+    )["id"]
     world.env["PATH"] = usual
     site.order()
     site.restore("--backup", forged)
@@ -76,7 +90,10 @@ def test_no_option_file_or_library_of_a_backup_is_used(world):
 def test_only_data_reaches_the_live_server_whatever_the_private_one_has_written(world):
     """MySQL prefers mysqld-auto.cnf.backup, if a file or even a directory has the name without that ending."""
     site = site_with_backup(world)
-    name, files = "mariadbd" if site.source.is_mariadb else "mysqld", "mysqld-auto.cnf.backup my.cnf mysqld.my .bashrc other.conf"
+    name, files = (
+        "mariadbd" if site.source.is_mariadb else "mysqld",
+        "mysqld-auto.cnf.backup my.cnf mysqld.my .bashrc other.conf",
+    )
     script = f'{name} "$@" || exit\n[ "$2" = --version ] || {{ mkdir -p mysqld-auto.cnf .ssh; touch {files} .ssh/authorized_keys; }}'
     site.restore(env=site.programs(**{name: script}))
     assert not [name for name in (*files.split(), "mysqld-auto.cnf", ".ssh") if (site.dir / name).exists()]
@@ -103,12 +120,21 @@ def test_root_runs_the_vendors_programs_as_a_stranger_without_network_or_secrets
     need_program("unshare", "--net", "--mount", "true")
     site = site_with_backup(world)
     home = private_directory(public_directory(world))
-    public = publish_programs(world, must_fail(f"[ $(id -u) = 0 -o $(id -u) = {NOBODY} ]", f"cd {home}", '[ -n "$AWS_SECRET_ACCESS_KEY" ]',
-                                               f"exec 3</dev/tcp/127.0.0.1/{site.source.port}"))
+    public = publish_programs(
+        world,
+        must_fail(
+            f"[ $(id -u) = 0 -o $(id -u) = {NOBODY} ]",
+            f"cd {home}",
+            '[ -n "$AWS_SECRET_ACCESS_KEY" ]',
+            f"exec 3</dev/tcp/127.0.0.1/{site.source.port}",
+        ),
+    )
     world.env["AWS_SECRET_ACCESS_KEY"] = "secret"
     site.node.holdfast("restore", "--into", home / "data")
     site.node.holdfast("backup", "verify", "--restore", "--scratch-dir", public, "--server-user", "nobody")
-    assert {path.owner() for path in home.rglob("*")} == {"nobody"} and not any(path.stat().st_mode & 0o022 for path in home.rglob("*"))
+    assert {path.owner() for path in home.rglob("*")} == {"nobody"} and not any(
+        path.stat().st_mode & 0o022 for path in home.rglob("*")
+    )
     assert not [*public.glob("holdfast-scratch*"), *home.rglob("holdfast-scratch*")]
     world.run("cp", "-r", home / "data", site.dir)
     site.check_result()
@@ -128,7 +154,11 @@ def test_the_files_of_the_stranger_are_removed_after_sigkill_and_after_a_power_f
     home = private_directory(public_directory(world))
     publish_programs(world, "mkdir -p a/b; touch a/b/c; chmod 0 a/b a .; sleep 600")
     command = world.start(*site.node.command("restore", "--into", home / "data"), log="restore.log")
-    [lent] = wait_until(lambda: [path.parent for path in home.glob("data/holdfast-scratch*/a") if not path.parent.stat().st_mode & 0o777])
+    [lent] = wait_until(
+        lambda: [
+            path.parent for path in home.glob("data/holdfast-scratch*/a") if not path.parent.stat().st_mode & 0o777
+        ]
+    )
     world.run("cp", "-a", lent, home / "copy")
     command.signal(signal.SIGKILL)
     wait_until(lambda: not lent.exists())
@@ -150,8 +180,16 @@ def test_an_ordinary_user_restores_without_network_too(world):
     home = private_directory(public)
     world.run("cp", "-r", built("holdfast"), built("holdfastd"), site.uploads.dir, public)
     world.run("chown", "-R", "nobody", public / site.uploads.dir.name)
-    world.run(*as_nobody, public / "holdfast", "restore", "--into", home / "data", "--from", f"file://{public / site.uploads.dir.name}",
-              env={"TMPDIR": str(home)})
+    world.run(
+        *as_nobody,
+        public / "holdfast",
+        "restore",
+        "--into",
+        home / "data",
+        "--from",
+        f"file://{public / site.uploads.dir.name}",
+        env={"TMPDIR": str(home)},
+    )
     world.run("cp", "-r", home / "data", site.dir)
     site.check_result()
 

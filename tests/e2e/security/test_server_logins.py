@@ -1,4 +1,5 @@
 """A password is used only at an address that an administrator named, and is revealed only to a trusted key."""
+
 from harness import BOTH, MARIADB, MYSQL, PASSWORD, Topology, flavours, holds_for, wait_for, wait_until
 from harness.impostor import Impostor
 from harness.programs import built
@@ -62,7 +63,9 @@ def test_an_impostor_of_the_source_gets_at_most_the_replication_password_and_rai
 @flavours(full=MYSQL)
 def test_commits_continue_after_a_key_change_and_one_command_trusts_the_key(world, topology):
     cluster, source, heir = topology.cluster, topology.source, topology.heir
-    fixes = {server.address: f"holdfast server trust {server.address} {server.renew_key()}" for server in (source, heir)}
+    fixes = {
+        server.address: f"holdfast server trust {server.address} {server.renew_key()}" for server in (source, heir)
+    }
     source.sql("SET GLOBAL read_only = OFF; CREATE DATABASE after_the_change", timeout=30)
     wait_for(lambda: key_problems(cluster), fixes)
     topology.refused("key_changed: " + fixes[heir.address], "check", heir)
@@ -101,5 +104,7 @@ def test_a_server_with_a_changed_key_is_not_promoted_although_it_asks_for_no_pas
 def test_an_impostor_of_a_node_gets_no_password(world):
     node = world.cluster(1)[1]
     impostor = Impostor(world, node)
-    assert world.run(built("holdfast"), "-h", node.address, "-u", "admin", f"-p{PASSWORD}", "status", check=False).status
+    assert world.run(
+        built("holdfast"), "-h", node.address, "-u", "admin", f"-p{PASSWORD}", "status", check=False
+    ).status
     holds_for(lambda: impostor.users == ["admin"] and not impostor.passwords, 0.3)

@@ -1,4 +1,5 @@
 """Whoever takes all files of one machine gets no further than docs/security-model.md says, and nowhere after a rotation."""
+
 import contextlib
 import itertools
 import re
@@ -8,7 +9,20 @@ import shutil
 import pytest
 
 from backup.test_backup_hosts import BackupHost
-from harness import BOTH, MARIADB, PASSWORD, SqlError, Topology, Uploads, flavours, holds_for, now, printed, wait_for, wait_until
+from harness import (
+    BOTH,
+    MARIADB,
+    PASSWORD,
+    SqlError,
+    Topology,
+    Uploads,
+    flavours,
+    holds_for,
+    now,
+    printed,
+    wait_for,
+    wait_until,
+)
 from harness.backups import host_config, tools_path
 from harness.pages import Reader
 from harness.programs import built
@@ -34,8 +48,16 @@ class Shop:
             replica.sql("STOP REPLICA; START REPLICA")
         wait_until(self.topology.prepare)
         for server in self.servers[:gates]:
-            world.run(built("holdfast"), "gate", "install", self.token("gate"), "--server-config", host_config(server),
-                      "--dir", server.dir / "etc")
+            world.run(
+                built("holdfast"),
+                "gate",
+                "install",
+                self.token("gate"),
+                "--server-config",
+                host_config(server),
+                "--dir",
+                server.dir / "etc",
+            )
             server.gate_file = server.dir / f"etc/gate-{server.port}/gate.cnf"
             server.config.write_text(server.config.read_text().replace("read_only = ON", ""))
             server.restart()
@@ -51,8 +73,17 @@ class Shop:
         self.uploads = Uploads(self.world, self.cluster, options=["--key-file", self.key]).set()
         self.world.env["PATH"] = tools_path(server)
         self.host = BackupHost(self.world, server.dir / "etc")
-        self.host.holdfast("backup", "install", self.token("backup"), "--key-file", self.key,
-                           "--server-config", host_config(server), "--staging-dir", self.world.dir)
+        self.host.holdfast(
+            "backup",
+            "install",
+            self.token("backup"),
+            "--key-file",
+            self.key,
+            "--server-config",
+            host_config(server),
+            "--staging-dir",
+            self.world.dir,
+        )
 
         def run_timer():
             while not self.world.closing.wait(1):
@@ -67,30 +98,55 @@ class Shop:
         return [p for p in self.cluster.json("status")["problems"] if p["kind"] == "old_secrets"]
 
     def passwords_in(self, node, server):
-        return {value for row in node.rows(f"SHOW CREDENTIALS FOR '{server.address}' WITH PASSWORDS")
-                for name, value in row.items() if name.endswith("_password") and value}
+        return {
+            value
+            for row in node.rows(f"SHOW CREDENTIALS FOR '{server.address}' WITH PASSWORDS")
+            for name, value in row.items()
+            if name.endswith("_password") and value
+        }
 
     def loot_of(self, server):
         """Every word in the host's files that could be a password, and those that the nodes send to that server."""
         small = [path for path in server.dir.rglob("*") if path.is_file() and path.stat().st_size < 4096]
-        words = {word.decode() for path in small for word in re.findall(rb"(?m)(?:^|= )([!-~]{24,64})$", path.read_bytes())
-                 if path.suffix != ".pem" and b"/" not in word[:1]}
+        words = {
+            word.decode()
+            for path in small
+            for word in re.findall(rb"(?m)(?:^|= )([!-~]{24,64})$", path.read_bytes())
+            if path.suffix != ".pem" and b"/" not in word[:1]
+        }
         if not server.is_mariadb:
             words |= {row[0] for row in server.sql("SELECT User_password FROM mysql.slave_master_info")}
         return words | self.passwords_in(self.cluster.leader(), server)
 
     def doors_opened_by(self, passwords):
         """Tries each password with each account on each port. Returns (node or server, account) for those that work."""
-        doors = [(node, row["User"]) for node in self.cluster if node.process.running for row in node.rows("SHOW USERS")]
-        doors += [(server, row[0]) for server in self.servers for row in server.sql(
-            "SELECT DISTINCT User FROM mysql.user WHERE User NOT LIKE 'm%sys%' AND User <> 'root'")]
-        return {(at, user) for (at, user), password in itertools.product(doors, passwords) if self.log_in(at, user, password)}
+        doors = [
+            (node, row["User"]) for node in self.cluster if node.process.running for row in node.rows("SHOW USERS")
+        ]
+        doors += [
+            (server, row[0])
+            for server in self.servers
+            for row in server.sql(
+                "SELECT DISTINCT User FROM mysql.user WHERE User NOT LIKE 'm%sys%' AND User <> 'root'"
+            )
+        ]
+        return {
+            (at, user)
+            for (at, user), password in itertools.product(doors, passwords)
+            if self.log_in(at, user, password)
+        }
 
     def log_in(self, at, user, password):
         """Returns a session, or None. A server gets the attempt from the address of the nodes."""
         try:
-            return Session(host=at.host, port=at.port, user=user, password=password, ssl={"check_hostname": False},
-                           **({} if at in self.servers else {"bind_address": next(ADDRESSES)}))
+            return Session(
+                host=at.host,
+                port=at.port,
+                user=user,
+                password=password,
+                ssl={"check_hostname": False},
+                **({} if at in self.servers else {"bind_address": next(ADDRESSES)}),
+            )
         except SqlError as error:
             assert error.args[0] in (1045, 1130, 1524, 1698, 3118, 4151), error
 
@@ -111,7 +167,11 @@ def test_the_files_of_a_replica_open_only_its_own_doors_and_those_of_a_removed_n
     loot = {word for server in shop.servers for word in shop.loot_of(server) | shop.passwords_in(lost, server)}
     lost.stop()
     shutil.copytree(lost.dir / "data", world.dir / "stolen")
-    spies = list(filter(None, (shop.log_in(cluster.leader(), user, password) for user in own for password in shop.loot_of(third))))
+    spies = list(
+        filter(
+            None, (shop.log_in(cluster.leader(), user, password) for user in own for password in shop.loot_of(third))
+        )
+    )
     assert len(spies) == 3 and not shop.problems()
     cluster.holdfast("member", "remove", lost.id)
     [problem] = wait_until(shop.problems)
@@ -123,7 +183,11 @@ def test_the_files_of_a_replica_open_only_its_own_doors_and_those_of_a_removed_n
         began = now()
         Reader(cluster.leader()).type(problem["command"], {"NEW_KEY_FILE": world.dir / "new.key", "USER": "ops"})
         world.ledger.wait_commits(10)
-        print("RESULT", world.flavour, f"rotate all: {now() - began:.1f} s, longest pause {world.ledger.longest_pause(began):.2f} s")
+        print(
+            "RESULT",
+            world.flavour,
+            f"rotate all: {now() - began:.1f} s, longest pause {world.ledger.longest_pause(began):.2f} s",
+        )
     assert not shop.old_secrets()
     wait_for(shop.problems, [])
     assert not shop.doors_opened_by(loot)
@@ -134,7 +198,10 @@ def test_the_files_of_a_replica_open_only_its_own_doors_and_those_of_a_removed_n
     topology.source.sql("FLUSH BINARY LOGS; CREATE DATABASE written_afterwards")
     shop.uploads.wait_caught_up()
     for key, status in (shop.key, 1), (world.dir / "new.key", 0):
-        assert NoCluster(world).holdfast("archive", "verify", shop.uploads.url, "--key-file", key, check=False).status == status
+        assert (
+            NoCluster(world).holdfast("archive", "verify", shop.uploads.url, "--key-file", key, check=False).status
+            == status
+        )
     shutil.rmtree(lost.dir / "data")
     (world.dir / "stolen").rename(lost.dir / "data")
     lost.start()  # it has not heard of its removal, and tries the members' ports
@@ -223,7 +290,9 @@ def test_a_rotation_waits_for_a_spare_host_and_takes_no_pretence_for_a_new_passw
     words = ["rotate", "all", world.dir / "new.key", "--db-user", "ops", "--yes"]
     cluster.refused("timeout", *words, "--wait", "5")
     with pytest.raises(SqlError):
-        shop.log_in(cluster.leader(), user, password).sql(f"ALTER USER CURRENT_USER() IDENTIFIED WITH caching_sha2_password BY '{password}'")
+        shop.log_in(cluster.leader(), user, password).sql(
+            f"ALTER USER CURRENT_USER() IDENTIFIED WITH caching_sha2_password BY '{password}'"
+        )
     with contextlib.suppress(SqlError):
         shop.log_in(cluster.leader(), user, password).sql(f"ALTER USER CURRENT_USER() IDENTIFIED BY '{password}'")
     assert ("account", user) in shop.old_secrets()

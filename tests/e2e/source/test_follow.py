@@ -3,13 +3,32 @@
 After each step the node's files equal the source's byte by byte, and its replica has the source's tables.
 test_follow_history.py has the sources that a node must refuse.
 """
+
 import re
 import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, PASSWORD, Pair,
-                     flavours, holds_for, limit, need, now, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    BUILD,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    OLDER,
+    PASSWORD,
+    Pair,
+    flavours,
+    holds_for,
+    limit,
+    need,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.binlog import check_copy
 from harness.server import Server
 from harness.workload import write_workload
@@ -17,8 +36,10 @@ from harness.workload import write_workload
 
 def make_large_rows(source, count, size=1 << 20):
     rows = ", ".join(f"({row}, 0, @x)" for row in range(count))
-    source.sql("CREATE TABLE hf_old.b (id INT NOT NULL PRIMARY KEY, n INT NOT NULL, b LONGBLOB NOT NULL); "
-               f"SET @x = REPEAT('0123456789abcdef', {size // 16}); INSERT INTO hf_old.b VALUES {rows}")
+    source.sql(
+        "CREATE TABLE hf_old.b (id INT NOT NULL PRIMARY KEY, n INT NOT NULL, b LONGBLOB NOT NULL); "
+        f"SET @x = REPEAT('0123456789abcdef', {size // 16}); INSERT INTO hf_old.b VALUES {rows}"
+    )
 
 
 def update_large_rows(times):
@@ -39,6 +60,7 @@ def kill_under_load(world, source):
 
 def check_tries_become_rarer(node):
     """The steps grow from 100 ms. Each wait is a random time between half of its step and the whole step."""
+
     def waits():
         since_connected = node.log_text().rpartition("source: connected")[2]
         return [int(ms) for ms in re.findall(r"retrying in (\d+) ms", since_connected)]
@@ -49,6 +71,7 @@ def check_tries_become_rarer(node):
 
 
 # ---- restarts and crashes
+
 
 @flavours(full=MARIADB, soak=ALL)
 def test_a_source_is_followed_again_after_a_restart_and_after_sigkill(world):
@@ -102,6 +125,7 @@ def test_a_transaction_that_a_crash_has_cut_off_is_dropped(world):
 
 # ---- new files
 
+
 @flavours(full=BOTH, soak=ALL)
 def test_a_file_may_begin_while_a_commit_waits(world):
     """MySQL waits for the XID of a commit before it writes the head of the next file. A MyISAM table has no XID.
@@ -141,8 +165,9 @@ def test_the_first_commit_of_a_promoted_replica_is_fetched_although_later_heads_
     pair = Pair(world).start()
     node, promoted = pair.node, pair.replica
     pair.source.add_user("narrow", "REPLICATION SLAVE ON *.*")
-    pair.source.sql("CREATE TABLE hf_old.m (id INT NOT NULL PRIMARY KEY) ENGINE=MyISAM; "
-                    "INSERT INTO hf_old.m VALUES (1)")
+    pair.source.sql(
+        "CREATE TABLE hf_old.m (id INT NOT NULL PRIMARY KEY) ENGINE=MyISAM; INSERT INTO hf_old.m VALUES (1)"
+    )
     pair.check_all_equal()
     pair.stop_following()
     pair.source.stop()
@@ -166,6 +191,7 @@ def test_the_first_commit_of_a_promoted_replica_is_fetched_although_later_heads_
 
 
 # ---- settings of the source
+
 
 @flavours(full=MYSQL_5_7, soak=[MYSQL, *OLDER])
 def test_a_source_without_gtids_is_followed_and_served(world):
@@ -282,9 +308,15 @@ def test_a_mariadb_that_claims_to_be_mysql_is_recognised(world):
 def encrypting_server(world, name):
     if world.flavour.startswith("mariadb"):
         plugins = need(f"plugins-{world.flavour}") / "root/usr/lib/mysql/plugin"
-        return world.server(name, options=[
-            f"--plugin-dir={plugins}", "--plugin-load-add=file_key_management", "--encrypt-binlog=ON",
-            f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}"])
+        return world.server(
+            name,
+            options=[
+                f"--plugin-dir={plugins}",
+                "--plugin-load-add=file_key_management",
+                "--encrypt-binlog=ON",
+                f"--loose-file-key-management-filename={world.file('keys', '1;' + 'a7' * 32)}",
+            ],
+        )
 
     # MySQL looks for the configuration of its keyring beside its program. So it runs from a copy.
     home, copy = need(world.flavour), world.dir / "programs"
@@ -293,7 +325,9 @@ def encrypting_server(world, name):
     [program] = copy.glob("root/**/*bin/mysqld")
     world.file(program.with_suffix(".my"), '{"components": "file://component_keyring_file"}')
     server = Server(world, name, world.flavour, ["--binlog-encryption=ON"])
-    world.file(server.dir / "plugin/component_keyring_file.cnf", f'{{"path": "{world.dir}/keyring", "read_only": false}}')
+    world.file(
+        server.dir / "plugin/component_keyring_file.cnf", f'{{"path": "{world.dir}/keyring", "read_only": false}}'
+    )
     server.command = [word.replace(str(home), str(copy)) for word in server.command]
     server.start()
     return server
@@ -308,7 +342,8 @@ def test_an_encrypted_binlog_is_stored_as_the_source_sends_it(world):
         pair.check_impostor_refused(encrypting_server(world, "other"))
     else:  # MySQL counts the 512 bytes in front of an encrypted file, which it does not send
         assert source.sql("SHOW BINARY LOGS") == [
-            (name, size + 512, "Yes") for name, size, *_ in node.sql("SHOW BINARY LOGS")]
+            (name, size + 512, "Yes") for name, size, *_ in node.sql("SHOW BINARY LOGS")
+        ]
 
     def check_equal_and_reported():
         pair.check_all_equal()
@@ -344,6 +379,7 @@ def test_an_encrypted_binlog_is_stored_as_the_source_sends_it(world):
 
 
 # ---- a node that lags
+
 
 @flavours(full=MARIADB, soak=ALL)
 def test_a_paused_node_keeps_its_connection_and_catches_up_with_little_memory(world):
@@ -389,8 +425,9 @@ def test_a_node_that_is_far_behind_catches_up_before_it_asks_for_semi_sync(world
     logged = len(pair.node.log_text())
     pair.start_following()
     pair.wait_registered()
-    assert re.search(r"dump from .*semi_sync=no(.*\n)+.*caught up (.*\n)+.*semi_sync=yes",
-                     pair.node.log_text()[logged:])
+    assert re.search(
+        r"dump from .*semi_sync=no(.*\n)+.*caught up (.*\n)+.*semi_sync=yes", pair.node.log_text()[logged:]
+    )
     pair.insert(11)
     pair.check_all_equal()
 
@@ -411,6 +448,7 @@ def test_a_node_with_old_events_acknowledges_a_commit_that_waits(world):
 
 
 # ---- very large transactions
+
 
 @pytest.mark.alone
 @pytest.mark.timeout(1800)
@@ -442,11 +480,18 @@ def test_a_node_continues_at_a_position_beyond_4_gib(world):
     """The source waits for two ACKs, and so keeps the file open while the node is killed."""
     pair = Pair(world).start()
     source, node = pair.source, pair.node
-    source.sql("CREATE TABLE hf_old.b (id INT NOT NULL, b LONGBLOB NOT NULL) ENGINE=BLACKHOLE; "
-               "SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2")
+    source.sql(
+        "CREATE TABLE hf_old.b (id INT NOT NULL, b LONGBLOB NOT NULL) ENGINE=BLACKHOLE; "
+        "SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2"
+    )
     file = source.binlogs()[-1].name
-    commit = world.background(source.sql, "SET @x = REPEAT('0123456789abcdef', 2097152); BEGIN; "
-                              + "INSERT INTO hf_old.b VALUES (1, @x); " * 132 + "COMMIT", timeout=1800)
+    commit = world.background(
+        source.sql,
+        "SET @x = REPEAT('0123456789abcdef', 2097152); BEGIN; "
+        + "INSERT INTO hf_old.b VALUES (1, @x); " * 132
+        + "COMMIT",
+        timeout=1800,
+    )
 
     def end():
         return node.sql("SHOW BINARY LOG STATUS")[0][:2]
@@ -483,6 +528,7 @@ def test_a_node_continues_at_a_position_beyond_4_gib(world):
 
 
 # ---- holdfast log verify
+
 
 @flavours(full=MYSQL, soak=ALL)
 def test_files_can_be_verified_while_they_are_written(world):
@@ -521,8 +567,9 @@ def test_a_damaged_file_is_named_and_not_served_until_it_is_whole_again(world):
     replica = world.server("replica")
     replica.replicate_from(node)
     wait_until(lambda: f"binlog file {file.name} of era 1 is damaged" in node.holdfast("status", quiet=True).unwrapped)
-    assert re.search(f"binlog file damaged, nothing from there on is served until it is repaired .*{file.name}",
-                     node.log_text())
+    assert re.search(
+        f"binlog file damaged, nothing from there on is served until it is repaired .*{file.name}", node.log_text()
+    )
     wait_until(lambda: "binlog file of this Holdfast node is damaged" in replica.log.read_text(errors="replace"))
     node.refused(f"binlog_damaged: {file.name}", "log", "verify")
     assert replica.gtids() != source.gtids()

@@ -1,17 +1,31 @@
 """Where a node begins to copy a source's binlog, and how it refuses a server that does not continue its history."""
+
 import json
 import shutil
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, PASSWORD, Pair, flavours, holds_for, wait_for,
-                     wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    PASSWORD,
+    Pair,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.binlog import check_copy
 from harness.pair import OLD_TABLE
 
 
 def purge_all_but_the_newest(source):
     """MariaDB keeps a file until its checkpoint is written, so one try may not be enough."""
+
     def purged():
         source.sql(f"PURGE BINARY LOGS TO '{source.binlogs()[-1].name}'")
         return len(source.binlogs()) == 1
@@ -20,6 +34,7 @@ def purge_all_but_the_newest(source):
 
 
 # ---- the first start
+
 
 @flavours(full=MARIADB, soak=ALL)
 def test_a_new_cluster_starts_with_the_file_that_is_asked_for(world):
@@ -64,13 +79,19 @@ def test_only_replicas_that_have_what_was_purged_before_the_start_are_served(wor
     wait_for(lambda: replica.replica_status()["Replica_IO_Running"], "No")
     status = replica.replica_status()
     assert "1236" in status["Last_IO_Error"]
-    assert ("Could not find GTID state requested by slave" if source.is_mariadb else
-            "purged" if source.flavour == MYSQL_5_7 else
-            "Cannot replicate because the source purged required binary logs") in status["Last_IO_Error"]
+    assert (
+        "Could not find GTID state requested by slave"
+        if source.is_mariadb
+        else "purged"
+        if source.flavour == MYSQL_5_7
+        else "Cannot replicate because the source purged required binary logs"
+    ) in status["Last_IO_Error"]
 
     restored = world.server("restored")
-    restored.locally(f"{OLD_TABLE}; INSERT INTO hf_old.t VALUES (1), (2), (3); CREATE DATABASE hf_load; "
-                     + source.sql("SHOW CREATE TABLE hf_load.commits")[0][1].replace("`commits`", "hf_load.commits"))
+    restored.locally(
+        f"{OLD_TABLE}; INSERT INTO hf_old.t VALUES (1), (2), (3); CREATE DATABASE hf_load; "
+        + source.sql("SHOW CREATE TABLE hf_load.commits")[0][1].replace("`commits`", "hf_load.commits")
+    )
     restored.sql(f"SET GLOBAL {'gtid_slave_pos' if source.is_mariadb else 'gtid_purged'} = '{purged}'")
     restored.replicate_from(node)
     wait_until(restored.replicates)
@@ -79,6 +100,7 @@ def test_only_replicas_that_have_what_was_purged_before_the_start_are_served(wor
 
 
 # ---- a source that purges or resets its binlog
+
 
 @flavours(full=MYSQL, soak=ALL)
 def test_files_that_the_source_purges_stay_on_the_node(world):
@@ -169,6 +191,7 @@ def test_a_source_that_was_reset_is_refused_until_the_old_history_is_put_away(wo
 
 # ---- other servers
 
+
 @flavours(default=MARIADB, full=MYSQL_8_0, soak=ALL)
 def test_another_server_at_the_address_of_the_source_is_refused(world):
     Pair(world).start().check_impostor_refused(world.server("other"))
@@ -179,8 +202,17 @@ def test_of_several_addresses_the_one_with_the_source_is_followed(world):
     pair = Pair(world)
     source, node, dead_port = pair.source, pair.node, world.port()
     source.enable_semi_sync()
-    node.holdfast("source", "set", f"host=127.0.0.1:{dead_port},{source.host}", f"port={source.port}",
-                  "user=follower", "password=-", "start=oldest", "acknowledge=on", input=PASSWORD)
+    node.holdfast(
+        "source",
+        "set",
+        f"host=127.0.0.1:{dead_port},{source.host}",
+        f"port={source.port}",
+        "user=follower",
+        "password=-",
+        "start=oldest",
+        "acknowledge=on",
+        input=PASSWORD,
+    )
     pair.start_following()
     pair.wait_followed()
     assert pair.cluster.variable("source") == node.status()["source"]["address"] == source.address
@@ -211,7 +243,10 @@ def test_commits_still_wait_after_the_binlog_gets_a_name_that_sorts_first(world)
     cluster = world.cluster()
     source = world.protected_source(cluster, cable=True)
     for row, name in enumerate(["db1-bin", "a-bin.log"]):
-        source.options += [f"--log-bin={source.dir}/binlog/{name}", f"--log-bin-index={source.dir}/binlog/mysql-bin.index"]
+        source.options += [
+            f"--log-bin={source.dir}/binlog/{name}",
+            f"--log-bin-index={source.dir}/binlog/mysql-bin.index",
+        ]
         source.restart()
         source.sql(f"INSERT INTO hf_load.commits VALUES ({row}, 0, '')")
         cluster.wait_protected()

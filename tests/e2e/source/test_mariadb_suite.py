@@ -3,6 +3,7 @@
 Each script gets its own database and an account without global privileges. The directives of mariadb-test are
 ignored, so the server rejects many statements. Both replicas skip errors, because some scripts cannot be replicated.
 """
+
 import collections
 import contextlib
 import json
@@ -15,8 +16,11 @@ from harness.programs import need
 
 SCRIPT_SECONDS = 5
 ROWS_MAX = 5000  # of a SELECT that fills a table: any replica needs quadratic time for a table without a key
-WANTED = re.compile(r"(create|alter|drop|rename|truncate|insert|replace|update|delete|call|begin|start|commit|rollback|"
-                    r"savepoint|lock|unlock|prepare|execute|optimize|repair|analyze|set(?!\s+password))\b", re.I)
+WANTED = re.compile(
+    r"(create|alter|drop|rename|truncate|insert|replace|update|delete|call|begin|start|commit|rollback|"
+    r"savepoint|lock|unlock|prepare|execute|optimize|repair|analyze|set(?!\s+password))\b",
+    re.I,
+)
 ROW = re.compile(rb"### (INSERT INTO|UPDATE|DELETE FROM) `")
 
 
@@ -40,7 +44,10 @@ def statements_of(path):
 def feed(source, path, database, counts):
     source.sql(f"CREATE DATABASE {database}")
     end = now() + SCRIPT_SECONDS
-    with contextlib.suppress(SqlError), source.connect("suite", password=PASSWORD, database=database, timeout=20) as session:
+    with (
+        contextlib.suppress(SqlError),
+        source.connect("suite", password=PASSWORD, database=database, timeout=20) as session,
+    ):
         session.sql(f"SET max_join_size = {ROWS_MAX}")
         session.translate = bytes
         for text in statements_of(path):
@@ -50,7 +57,7 @@ def feed(source, path, database, counts):
             try:
                 session.sql(text)
                 counts["statements"] += 1
-            except (SqlError, ValueError, ArithmeticError):  # the client cannot decode every answer
+            except SqlError, ValueError, ArithmeticError:  # the client cannot decode every answer
                 counts["rejected"] += 1
     source.kill_sessions("USER = 'suite'", "SOFT CONNECTION")  # a hard KILL ends the wait for an ACK: docs/limits.md
     assert not source.semi_sync()["no_tx"], f"a commit of {path.name} has returned without an ACK"
@@ -72,8 +79,10 @@ def apply_all(server, source):
 
 def checksums(server):
     with server.connect() as session:
-        tables = session.sql("SELECT TABLE_SCHEMA, REPLACE(TABLE_NAME, '`', '``') FROM information_schema.TABLES "
-                             "WHERE TABLE_SCHEMA LIKE 'suite%' AND TABLE_TYPE <> 'VIEW'")
+        tables = session.sql(
+            "SELECT TABLE_SCHEMA, REPLACE(TABLE_NAME, '`', '``') FROM information_schema.TABLES "
+            "WHERE TABLE_SCHEMA LIKE 'suite%' AND TABLE_TYPE <> 'VIEW'"
+        )
         return dict(session.sql(f"CHECKSUM TABLE `{schema}`.`{table}`")[0] for schema, table in tables)
 
 
@@ -108,10 +117,22 @@ def test_the_nodes_store_serve_and_decode_everything(world, step):
     counts["not replicable"] = len(skipped)
     tables = checksums(twin)
     assert len(tables) > len(scripts) / 4 and checksums(replica) == tables
-    rows = sum(bool(ROW.match(line)) for line in output_of(
-        world, "theirs", source.bin / "mysqlbinlog", "--no-defaults", "-v", "--base64-output=DECODE-ROWS", *source.binlogs()))
-    shown = collections.Counter(json.loads(line)["type"] for line in output_of(
-        world, "ours", *cluster[1].command("--format", "json", "log", "show", "--since", "1d")))
+    rows = sum(
+        bool(ROW.match(line))
+        for line in output_of(
+            world,
+            "theirs",
+            source.bin / "mysqlbinlog",
+            "--no-defaults",
+            "-v",
+            "--base64-output=DECODE-ROWS",
+            *source.binlogs(),
+        )
+    )
+    shown = collections.Counter(
+        json.loads(line)["type"]
+        for line in output_of(world, "ours", *cluster[1].command("--format", "json", "log", "show", "--since", "1d"))
+    )
     print(f"{len(scripts)} scripts: {dict(counts)}, {len(tables)} tables, {rows} rows; log show: {dict(shown)}")
     assert shown["insert"] + shown["update"] + shown["delete"] == rows > 0
 

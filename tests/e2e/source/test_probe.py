@@ -1,11 +1,24 @@
 """The probe: what it notices alone, what it must not report, and what it must not disturb."""
+
 import contextlib
 import time
 
 import pytest
 
-from harness import (BOTH, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, OLDER, Uploads, flavours, holds_for, limit, wait_for,
-                     wait_until)
+from harness import (
+    BOTH,
+    MARIADB,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    OLDER,
+    Uploads,
+    flavours,
+    holds_for,
+    limit,
+    wait_for,
+    wait_until,
+)
 from harness.cable import Connection
 from harness.probe import kinds, probed_source, stray_ack, wait_proofs
 
@@ -49,8 +62,11 @@ def test_the_probe_alone_notices(world, fault):
     assert cluster.json("status")["protected"] and not cluster.json("alarm", "list")
 
     with fault(world, cluster, source):
-        wait_for(lambda: kinds(cluster) - {"short_timeout", "server_condition"}, {"commits_return_early", "loss_window"},
-                 limit(15))
+        wait_for(
+            lambda: kinds(cluster) - {"short_timeout", "server_condition"},
+            {"commits_return_early", "loss_window"},
+            limit(15),
+        )
         assert not cluster.json("status")["protected"] and cluster.variable("source_fence") == "none"
         if fault is stray_ack:  # the verdict outlasts its leader
             cluster.leader().stop()
@@ -88,8 +104,13 @@ def test_no_false_verdict_with_distance_reconnects_and_new_leaders(world):
 @flavours(full=BOTH, soak=OLDER)
 def test_compressed_probes_disturb_no_replica_no_search_and_no_archive(world):
     cluster = world.cluster(http=True)
-    source = probed_source(world, cluster, config=(
-        "loose-binlog_transaction_compression = ON\nloose-log_bin_compress = ON\nloose-log_bin_compress_min_len = 10"))
+    source = probed_source(
+        world,
+        cluster,
+        config=(
+            "loose-binlog_transaction_compression = ON\nloose-log_bin_compress = ON\nloose-log_bin_compress_min_len = 10"
+        ),
+    )
     cluster.add_user("repl")
     uploads = Uploads(world, cluster)
     uploads.set()

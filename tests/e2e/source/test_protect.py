@@ -1,12 +1,32 @@
 """A source that is in use is protected and released without being stopped. No commit may hang meanwhile."""
+
 import re
 import signal
 import time
 
 import pytest
 
-from harness import (ALL, BOTH, BUILD, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, Reader, SqlError,
-                     check_refusal, flavours, holds_for, limit, now, printed, printed_line, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    BUILD,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    Reader,
+    SqlError,
+    check_refusal,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    printed,
+    printed_line,
+    wait_for,
+    wait_until,
+)
 
 ENDLESS = 2**64 - 1  # MariaDB's longest timeout
 
@@ -50,8 +70,9 @@ class Site:
 
     def commit(self, seconds=10):
         """Fails if the commit does not return in time."""
-        self.source.sql("INSERT INTO hf_load.commits SELECT COALESCE(MAX(id), 0) + 1, 0, '' FROM hf_load.commits",
-                        timeout=seconds)
+        self.source.sql(
+            "INSERT INTO hf_load.commits SELECT COALESCE(MAX(id), 0) + 1, 0, '' FROM hf_load.commits", timeout=seconds
+        )
 
     def problem(self, kind):
         return next((problem for problem in self.node.status()["problems"] if problem["kind"] == kind), None)
@@ -79,6 +100,7 @@ class Site:
 
         It may begin with `unsent` earlier transactions, which the source was killed before sending.
         """
+
         def alarm_names_them():
             alarm = [row for row in self.node.rows("SHOW ALARMS") if row["Kind"] == "loss_window"][-1:]
             assert alarm and alarm[0]["State"] == "ended", alarm
@@ -146,11 +168,15 @@ def test_an_interrupted_protect_leaves_the_source_as_it_was(world):
     source = site.source
 
     def settings():
-        return [source.sql(query) for query in (
-            "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' "
-            "OR Variable_name IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')",
-            "SELECT User, Host FROM mysql.user ORDER BY 1, 2",
-            "SELECT plugin_name FROM information_schema.plugins WHERE plugin_name LIKE '%semi%'")]
+        return [
+            source.sql(query)
+            for query in (
+                "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync%' "
+                "OR Variable_name IN ('sync_binlog', 'innodb_flush_log_at_trx_commit')",
+                "SELECT User, Host FROM mysql.user ORDER BY 1, 2",
+                "SELECT plugin_name FROM information_schema.plugins WHERE plugin_name LIKE '%semi%'",
+            )
+        ]
 
     def interrupt_at(pattern, log):
         """Nobody commits, so the command waits for some seconds when semi-sync is on."""
@@ -193,8 +219,9 @@ def test_protect_refuses_a_replica_and_notices_another_semi_sync_replica(world):
     replica = world.replica(source)
     replica.catch_up(source)
     before = replica.gtids()
-    site.node.refused(f"fact_not_confirmed: {source.address}",
-                      "source", "protect", replica.address, "--yes", "--db-user", "ops")
+    site.node.refused(
+        f"fact_not_confirmed: {source.address}", "source", "protect", replica.address, "--yes", "--db-user", "ops"
+    )
     assert replica.gtids() == before
 
     # So far the source has waited for this replica, which could acknowledge in place of the cluster.
@@ -225,9 +252,11 @@ def test_the_alarm_about_replicas_from_before_holdfast_needs_no_acknowledgement(
         wait_until(lambda: site.commit() or alarms()[-1][0] == ("open" if to == "ON" else "ended"))
 
     def alarms():
-        return [(alarm["state"], alarm["acknowledged"])
-                for alarm in sorted(site.node.json("alarm", "list"), key=lambda alarm: alarm["id"])
-                if alarm["kind"] == "other_client"]
+        return [
+            (alarm["state"], alarm["acknowledged"])
+            for alarm in sorted(site.node.json("alarm", "list"), key=lambda alarm: alarm["id"])
+            if alarm["kind"] == "other_client"
+        ]
 
     wait_for(alarms, [("open", False)])
     switch_semi_sync("OFF")
@@ -243,9 +272,11 @@ def test_the_alarm_about_replicas_from_before_holdfast_needs_no_acknowledgement(
 def test_the_cluster_registers_when_the_plugin_is_installed_later(world):
     site = Site(world)
     site.follow_by_hand(semi_sync=False)
-    site.source.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';"
-                    "SET PERSIST rpl_semi_sync_source_timeout = 3600000;"
-                    "SET PERSIST rpl_semi_sync_source_enabled = ON")
+    site.source.sql(
+        "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';"
+        "SET PERSIST rpl_semi_sync_source_timeout = 3600000;"
+        "SET PERSIST rpl_semi_sync_source_enabled = ON"
+    )
     site.commit()
     wait_for(lambda: site.source.semi_sync()["clients"], 1, 10)  # an early ACK's connection counts for a moment
     assert site.source.semi_sync()["yes_tx"] >= 1
@@ -370,8 +401,11 @@ def test_a_mariadb_that_was_killed_during_ddl_starts_and_is_protected_again(worl
 
 
 @flavours(full=MARIADB, soak=MARIADB_11)
-@pytest.mark.parametrize("meanwhile", ["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = ON"],
-                         ids=["protected", "read_only"])
+@pytest.mark.parametrize(
+    "meanwhile",
+    ["SET GLOBAL rpl_semi_sync_source_enabled = ON", "SET GLOBAL read_only = ON"],
+    ids=["protected", "read_only"],
+)
 @pytest.mark.parametrize("account", [True, False], ids=["failover_account", "no_account"])
 def test_the_cluster_never_lowers_the_timeout_of_a_protected_or_read_only_source(world, meanwhile, account):
     """A failover relies on the endless timeout: with a short one, the old source would commit alone."""
@@ -471,8 +505,7 @@ def test_status_names_the_way_out_when_commits_hang(world):
     commit = world.background(site.commit, 120)
 
     wait_until(lambda: site.problem("commits_waiting"), 30)
-    site.node.refused("commits_wait",
-                      "check", site.source.address, "--db-user", "ops")
+    site.node.refused("commits_wait", "check", site.source.address, "--db-user", "ops")
     site.take_the_way_out(commit)
 
 
@@ -494,6 +527,7 @@ def test_status_names_the_way_out_after_a_reset_of_the_binlog(world):
 
 def lock_out_and_kill(site, user):
     """While CREATE USER waits for its ACK, nobody can log in to MySQL. The node stays paused."""
+
     def login_hangs():
         try:
             site.source.sql("SELECT 1", timeout=3)
@@ -519,7 +553,8 @@ def leave(site, remove_gate=lambda: None):
         for (reset,) in reader.follow([persisted], site.source):
             site.source.sql(reset)
         assert not site.source.sql(
-            "SELECT * FROM performance_schema.persisted_variables WHERE VARIABLE_NAME REGEXP 'semi_sync|read_only'")
+            "SELECT * FROM performance_schema.persisted_variables WHERE VARIABLE_NAME REGEXP 'semi_sync|read_only'"
+        )
     return said
 
 
@@ -540,8 +575,9 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
         assert source.stop() == 0
         source.start()
 
-    assert re.search(rf"(?s)through the gate: {source.address}.*needs read_only.*holdfast gate uninstall",
-                     leave(site, remove_gate))
+    assert re.search(
+        rf"(?s)through the gate: {source.address}.*needs read_only.*holdfast gate uninstall", leave(site, remove_gate)
+    )
     site.node.stop()
     assert source.stop() == 0
     source.start()
@@ -552,8 +588,13 @@ def test_a_source_with_a_gate_leaves_holdfast(world):
 @flavours(full=BOTH)
 def test_a_busy_shop_leaves_managed_mode(world, topology):
     source, *replicas = topology.servers
-    move, release, accounts, persisted = printed("operations.md", "holdfast replica move", "holdfast source release",
-                                                 "SELECT CONCAT('DROP", "SELECT CONCAT('RESET")
+    move, release, accounts, persisted = printed(
+        "operations.md",
+        "holdfast replica move",
+        "holdfast source release",
+        "SELECT CONCAT('DROP",
+        "SELECT CONCAT('RESET",
+    )
     reader = Reader(topology.cluster.any(), {"db2": replicas[0], "db3": replicas[1]})
     with world.load(source, pause=0.02):
         reader.follow([move, release])
@@ -581,11 +622,15 @@ def test_a_busy_shop_leaves_managed_mode(world, topology):
 
 def age_password(server, user):
     if server.is_mariadb:
-        server.locally("UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.password_last_changed', "
-                       f"UNIX_TIMESTAMP() - 91 * 86400) WHERE User = '{user}'; FLUSH PRIVILEGES")
+        server.locally(
+            "UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.password_last_changed', "
+            f"UNIX_TIMESTAMP() - 91 * 86400) WHERE User = '{user}'; FLUSH PRIVILEGES"
+        )
     else:
-        server.locally("UPDATE mysql.user SET password_last_changed = NOW() - INTERVAL 91 DAY "
-                       f"WHERE User = '{user}'; FLUSH PRIVILEGES")
+        server.locally(
+            "UPDATE mysql.user SET password_last_changed = NOW() - INTERVAL 91 DAY "
+            f"WHERE User = '{user}'; FLUSH PRIVILEGES"
+        )
 
 
 @flavours(full=MARIADB, soak=BOTH)  # MySQL refuses the login, MariaDB the statements after it
@@ -637,7 +682,9 @@ def test_protect_leaves_the_accounts_of_another_cluster_alone(world):
         site.source.add_user(user)
     site.protect()
     site.node.holdfast("rotate", "accounts", "--db-user", "ops")
-    assert [row[0] for row in site.source.sql("SELECT User FROM mysql.user WHERE User LIKE '%_abcde' ORDER BY 1")] == theirs
+    assert [
+        row[0] for row in site.source.sql("SELECT User FROM mysql.user WHERE User LIKE '%_abcde' ORDER BY 1")
+    ] == theirs
 
 
 @flavours(full=BOTH, soak=MYSQL_8_0)  # MySQL 5.7 has no SET PERSIST
@@ -648,7 +695,8 @@ def test_the_commands_of_the_manual_work(world):
     protect = printed("protect-a-source.md", "holdfast source protect")
     reader.follow(printed("accounts.md", "## The operator account") + protect, source)
     Reader(node, {"'10.0.0.1'": "'127.0.0.1'", "holdfast_repl_1f0c9a2e_k3x9p": source.own_user()}).follow(
-        printed("emergencies.md", "SET sql_log_bin = 0; GRANT"), source)
+        printed("emergencies.md", "SET sql_log_bin = 0; GRANT"), source
+    )
     site.commit()
     site.check_acknowledged()
     wait_for(lambda: source.semi_sync()["clients"], 1, 10)

@@ -2,6 +2,7 @@
 
 Every command comes from the guides, or from the output of an earlier command. The clients write all the time.
 """
+
 import os
 import re
 import shlex
@@ -71,7 +72,9 @@ class Shop:
         """Returns all that the commands have printed."""
         __tracebackhide__ = True
         names = {name: server.address for name, server in values.items()}
-        return "".join(self.type(substitute(line, names), prompt.removesuffix("#") or "node1") for prompt, line in commands)
+        return "".join(
+            self.type(substitute(line, names), prompt.removesuffix("#") or "node1") for prompt, line in commands
+        )
 
     def obey(self, screen, beginning):
         __tracebackhide__ = True
@@ -132,8 +135,13 @@ def protect_it(shop):
     shop.edit_for_source(shop.db1, screen)
     shop.edit(shop.db2, remove=re.search(r"remove (\w+) from the configuration file", screen)[1])
     shop.wait_whole()
-    wait_until(lambda: all(row["lag_seconds"] is not None for row in shop.nodes["node1"].json("server", "list")
-                           if row["role"] != "source"))
+    wait_until(
+        lambda: all(
+            row["lag_seconds"] is not None
+            for row in shop.nodes["node1"].json("server", "list")
+            if row["role"] != "source"
+        )
+    )
 
 
 def change_members(shop):
@@ -197,11 +205,18 @@ def lose_the_source(shop):
 
 def leave(shop, source):
     replicas = [server for server in shop.servers if server is not source]
-    move, release, accounts, persisted = printed("operations.md", "holdfast replica move", "holdfast source release",
-                                                 "SELECT CONCAT('DROP", "SELECT CONCAT('RESET")
+    move, release, accounts, persisted = printed(
+        "operations.md",
+        "holdfast replica move",
+        "holdfast source release",
+        "SELECT CONCAT('DROP",
+        "SELECT CONCAT('RESET",
+    )
     shop.follow([move, release], db2=replicas[0], db3=replicas[1])
     for server in shop.servers:
-        shop.edit(server, remove="read_only|rpl_semi_sync|event_scheduler", add="" if server is source else "read_only = ON")
+        shop.edit(
+            server, remove="read_only|rpl_semi_sync|event_scheduler", add="" if server is source else "read_only = ON"
+        )
         for (statement,) in server.sql(accounts.line):
             source.sql(statement)
     for node in shop.nodes.values():
@@ -240,6 +255,8 @@ def test_a_shop_tries_protected_mode_lives_with_it_and_leaves(world):
         replica.catch_up(source)
         assert replica.content() == source.content()
     for server in shop.servers:
-        assert all(user.startswith("holdfast_replica_")
-                   for (user,) in server.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'"))
+        assert all(
+            user.startswith("holdfast_replica_")
+            for (user,) in server.sql("SELECT User FROM mysql.user WHERE User LIKE 'holdfast%'")
+        )
     print(len(shop.typed), "commands:", *shop.typed, sep="\n")

@@ -1,4 +1,5 @@
 """The nodes have lost the source, but an operator reaches it. A release and a failover must not both happen."""
+
 import pytest
 
 from harness import MARIADB, Topology, check_refusal, flavours, holds_for, wait_until
@@ -33,8 +34,12 @@ def check_source_stays(topology, locks):
 def test_a_promotion_that_waits_for_its_candidate_notices_a_release(world):
     topology = Topology(world, cables=True).prepare()
     locks = cut_off_while_the_candidates_lag(world, topology)
-    promotion = world.start(*topology.cluster.any().command(*topology.ops_words("failover", topology.heir)),
-                            "--format", "json", log="promote.log")
+    promotion = world.start(
+        *topology.cluster.any().command(*topology.ops_words("failover", topology.heir)),
+        "--format",
+        "json",
+        log="promote.log",
+    )
     holds_for(lambda: promotion.running, 3)
     topology.cluster.holdfast("source", "release", f"127.0.0.1:{topology.source.port}", "--db-user", "ops")
     check_refusal(promotion.result(30), "source_not_fenced|source_answers")

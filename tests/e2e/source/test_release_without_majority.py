@@ -1,4 +1,5 @@
 """After `source release` without a majority, the nodes that return must not drop the commits since then."""
+
 import time
 
 import pytest
@@ -132,8 +133,13 @@ def test_a_failover_notices_a_mark_that_comes_while_it_runs(world):
     cluster.wait_variable("source_fence", "until restart")
     topology.source.kill()
     cluster.wait_variable("source_phase", "wait|connecting")
-    promote = world.start(*cluster.any().command(*topology.ops_words("failover", topology.heir)), "--format", "json",
-                          log="promote.log", env={"HOLDFAST_PAUSE_AFTER": "closed"})
+    promote = world.start(
+        *cluster.any().command(*topology.ops_words("failover", topology.heir)),
+        "--format",
+        "json",
+        log="promote.log",
+        env={"HOLDFAST_PAUSE_AFTER": "closed"},
+    )
     wait_until(lambda: promote.paused)
     topology.heir.locally("CREATE USER holdfast_released@localhost")
     promote.resume()

@@ -1,4 +1,5 @@
 """holdfast check: the settings that the promise depends on. And the alarms about commits without an ACK."""
+
 import re
 
 import pytest
@@ -21,8 +22,11 @@ def wait_state(node, name, state):
 
 def wait_checks_pass(node):
     """The node checks by itself once it has connected. Until then these variables are empty."""
-    wait_for(lambda: [node.variables()[f"source_checks_{state}"] for state in ("critical", "warn", "unknown")],
-             ["0", "0", "0"], 10)
+    wait_for(
+        lambda: [node.variables()[f"source_checks_{state}"] for state in ("critical", "warn", "unknown")],
+        ["0", "0", "0"],
+        10,
+    )
 
 
 def run_as_printed(server, statement):
@@ -39,12 +43,22 @@ def alarms(node, kind):
 def test_the_statements_of_the_check_correct_a_server_with_its_own_defaults(world):
     pair = Pair(world)
     source, node = pair.source, pair.node
-    node.holdfast("source", "set", f"host={source.host}", f"port={source.port}", "user=follower", "password=-",
-                  "start=oldest", "acknowledge=on", input=PASSWORD)
+    node.holdfast(
+        "source",
+        "set",
+        f"host={source.host}",
+        f"port={source.port}",
+        "user=follower",
+        "password=-",
+        "start=oldest",
+        "acknowledge=on",
+        input=PASSWORD,
+    )
     assert checks(node)["semi_sync"]["state"] == "critical"
     for _ in range(16):
-        statements = [check["statement"] for check in checks(node).values()
-                      if check["state"] != "ok" and check["statement"]]
+        statements = [
+            check["statement"] for check in checks(node).values() if check["state"] != "ok" and check["statement"]
+        ]
         if not statements:
             break
         run_as_printed(source, statements[0])
@@ -73,13 +87,21 @@ def wrong_settings(source):
         settings.append(("retention", "warn", "binlog_expire_logs_seconds", 3600, 604800))
     if not source.is_mariadb:
         settings.append(("binlog_error_action", "critical", "binlog_error_action", "IGNORE_ERROR", "ABORT_SERVER"))
-        yield ("gtid_mode", "warn", "SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = OFF_PERMISSIVE",
-               f"{keep} enforce_gtid_consistency = ON; {keep} gtid_mode = ON_PERMISSIVE; {keep} gtid_mode = ON")
+        yield (
+            "gtid_mode",
+            "warn",
+            "SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = OFF_PERMISSIVE",
+            f"{keep} enforce_gtid_consistency = ON; {keep} gtid_mode = ON_PERMISSIVE; {keep} gtid_mode = ON",
+        )
     for name, state, variable, wrong, right in settings:
         yield name, state, f"SET GLOBAL {variable} = {wrong}", source.translate(f"{keep} {variable} = {right}")
     account = "'follower'@'%'" if source.flavour == MYSQL_5_7 else "`follower`@`%`"  # as the server quotes it
-    yield ("grants", "warn", "REVOKE REPLICATION CLIENT ON *.* FROM follower",
-           f"GRANT REPLICATION CLIENT ON *.* TO {account}")
+    yield (
+        "grants",
+        "warn",
+        "REVOKE REPLICATION CLIENT ON *.* FROM follower",
+        f"GRANT REPLICATION CLIENT ON *.* TO {account}",
+    )
 
 
 @pytest.mark.timeout(600)
@@ -159,8 +181,9 @@ def test_each_commit_without_an_ack_is_named_by_an_alarm_until_that_is_acknowled
         alarm = alarms(node, "loss_window")[-1]
         last_commit = f"[-:]{source.gtids().rpartition('-')[2]}$"
         assert re.search(last_commit, alarm["to_gtid"]) and re.search(last_commit, alarm["text"])
-        assert re.search(rf": loss_window .*\n(    .*\n)+      holdfast alarm ack {alarm['id']}\n",
-                         node.holdfast("status").out)
+        assert re.search(
+            rf": loss_window .*\n(    .*\n)+      holdfast alarm ack {alarm['id']}\n", node.holdfast("status").out
+        )
         node.holdfast("alarm", "ack", alarm["id"])
         assert "loss_window" not in node.holdfast("status").out
 

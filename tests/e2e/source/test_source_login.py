@@ -1,4 +1,5 @@
 """How a node logs in to its source: authentication plugins, TLS modes and compression, and why a login fails."""
+
 import re
 import shutil
 import time
@@ -17,15 +18,40 @@ def sign(world, name, addresses, valid_for=86400):
     """Returns a certificate of the authority "ca", and its key. Only `openssl ca` can let it end within seconds."""
     authority, authority_key = world.certificate("ca")
     certificate, key, request = (world.dir / f"{name}.{ending}" for ending in ("pem", "key", "csr"))
-    config = world.file("ca.cnf", (
-        f"[any]\ndatabase = {world.file('ca.db', '')}\nserial = {world.dir}/ca.serial\nrand_serial = yes\n"
-        f"default_md = sha256\npolicy = policy\nx509_extensions = names\n"
-        f"[policy]\ncommonName = supplied\n[names]\nsubjectAltName = {addresses}\n"))
+    config = world.file(
+        "ca.cnf",
+        (
+            f"[any]\ndatabase = {world.file('ca.db', '')}\nserial = {world.dir}/ca.serial\nrand_serial = yes\n"
+            f"default_md = sha256\npolicy = policy\nx509_extensions = names\n"
+            f"[policy]\ncommonName = supplied\n[names]\nsubjectAltName = {addresses}\n"
+        ),
+    )
     world.run("openssl", "req", *NEW_KEY, "-subj", f"/CN={name}", "-keyout", key, "-out", request, quiet=True)
-    world.run("openssl", "ca", "-batch", "-notext", "-config", config, "-name", "any", "-cert", authority,
-              "-keyfile", authority_key, "-in", request, "-out", certificate, "-outdir", world.dir,
-              "-startdate", "20200101000000Z",
-              "-enddate", time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + valid_for)), quiet=True)
+    world.run(
+        "openssl",
+        "ca",
+        "-batch",
+        "-notext",
+        "-config",
+        config,
+        "-name",
+        "any",
+        "-cert",
+        authority,
+        "-keyfile",
+        authority_key,
+        "-in",
+        request,
+        "-out",
+        certificate,
+        "-outdir",
+        world.dir,
+        "-startdate",
+        "20200101000000Z",
+        "-enddate",
+        time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + valid_for)),
+        quiet=True,
+    )
     return certificate, key
 
 
@@ -38,11 +64,17 @@ class Logins:
         self.ca = world.certificate("ca")[0]
         self.good = sign(world, "good", "IP:127.0.0.1,DNS:localhost")
         self.files = [shutil.copy(file, world.dir / f"server{file.suffix}") for file in self.good]
-        options = [f"--ssl-ca={self.ca}", f"--ssl-cert={self.files[0]}", f"--ssl-key={self.files[1]}",
-                   "--performance-schema=ON"]
+        options = [
+            f"--ssl-ca={self.ca}",
+            f"--ssl-cert={self.files[0]}",
+            f"--ssl-key={self.files[1]}",
+            "--performance-schema=ON",
+        ]
         if world.flavour.startswith("mariadb"):
-            options += [f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin",
-                        "--plugin-load-add=auth_ed25519"]
+            options += [
+                f"--plugin-dir={need(f'plugins-{world.flavour}')}/root/usr/lib/mysql/plugin",
+                "--plugin-load-add=auth_ed25519",
+            ]
             plugins = {"native": "mysql_native_password", "ed25519": "ed25519"}
             identified = "VIA {} USING PASSWORD('{}')"
         else:
@@ -52,8 +84,10 @@ class Logins:
         self.source = world.server("source", options=options)
         for user in [*plugins, "nopass", "x509"]:
             how = identified.format(plugins.get(user, plugins[self.users[0]]), PASSWORDS.get(user, PASSWORD))
-            self.source.sql(f"CREATE USER {user} IDENTIFIED {how} {'REQUIRE X509' * (user == 'x509')}; "
-                            f"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}")
+            self.source.sql(
+                f"CREATE USER {user} IDENTIFIED {how} {'REQUIRE X509' * (user == 'x509')}; "
+                f"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}"
+            )
         self.source.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(4000))")
         self.source.enable_semi_sync()
 
@@ -66,9 +100,17 @@ class Logins:
         """Keys that are left out keep their values."""
         self.node.holdfast("source", "stop", "--yes", check=False, quiet=True)
         self.source.sql("FLUSH NO_WRITE_TO_BINLOG PRIVILEGES")  # caching_sha2_password forgets the passwords
-        self.node.holdfast("source", "set", f"host={self.source.host}", f"port={self.source.port}", f"user={user}",
-                           "password=-", "acknowledge=on", *(f"{key}={value}" for key, value in keys.items()),
-                           input=password or PASSWORDS.get(user, PASSWORD))
+        self.node.holdfast(
+            "source",
+            "set",
+            f"host={self.source.host}",
+            f"port={self.source.port}",
+            f"user={user}",
+            "password=-",
+            "acknowledge=on",
+            *(f"{key}={value}" for key, value in keys.items()),
+            input=password or PASSWORDS.get(user, PASSWORD),
+        )
         self.node.holdfast("source", "start", quiet=True)
 
     def wait_streaming(self):
@@ -76,11 +118,15 @@ class Logins:
 
     def wait_connection(self, user, tls, compression):
         """Waits until the source itself says this about the node's connection."""
+
         def connection():
-            status = dict(self.source.sql(
-                "SELECT variable_name, variable_value FROM performance_schema.status_by_thread "
-                "JOIN performance_schema.threads USING (thread_id) "
-                f"WHERE processlist_user = '{user}' AND processlist_command LIKE 'Binlog%'"))
+            status = dict(
+                self.source.sql(
+                    "SELECT variable_name, variable_value FROM performance_schema.status_by_thread "
+                    "JOIN performance_schema.threads USING (thread_id) "
+                    f"WHERE processlist_user = '{user}' AND processlist_command LIKE 'Binlog%'"
+                )
+            )
             assert status
             compressed = status["Compression"] == "ON"
             return bool(status["Ssl_cipher"]), status.get("Compression_algorithm", "zlib") if compressed else "none"
@@ -94,8 +140,10 @@ class Logins:
         self.wait_connection(user, ssl_mode != "disabled", compression)
         wait_for(lambda: self.source.semi_sync()["clients"], 1, 10)
         acks = self.source.semi_sync()["yes_tx"]
-        self.source.sql("USE d; INSERT INTO t (v) VALUES ('one'); INSERT INTO t (v) WITH RECURSIVE n (i) AS "
-                        "(SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 750) SELECT REPEAT(SHA2(i, 256), 60) FROM n")
+        self.source.sql(
+            "USE d; INSERT INTO t (v) VALUES ('one'); INSERT INTO t (v) WITH RECURSIVE n (i) AS "
+            "(SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 750) SELECT REPEAT(SHA2(i, 256), 60) FROM n"
+        )
         wait_until(lambda: self.source.semi_sync()["yes_tx"] > acks, 10)
 
     def refused(self, reason, user, **keys):
@@ -119,8 +167,7 @@ def test_each_plugin_works_with_each_tls_mode_and_compression(logins):
         logins.works(user, "verify_ca", "zlib", ssl_ca=logins.ca)
         logins.works(user, "verify_identity", ssl_ca=logins.ca)
     if not mariadb:
-        logins.refused("asks for the password without TLS", "sha2", ssl_mode="disabled",
-                       get_public_key="no")
+        logins.refused("asks for the password without TLS", "sha2", ssl_mode="disabled", get_public_key="no")
     logins.works("nopass", "required")
     logins.works("nopass", "disabled")
     if mariadb:
@@ -136,14 +183,19 @@ def test_a_wrong_password_or_certificate_of_the_source_is_named(world, logins):
         logins.refused(f"Access denied for user '{user}'", user, password="wrong", ssl_mode="required")
 
     user = logins.users[0]
-    logins.refused("is signed by an unknown CA ('CN=ca')", user, ssl_mode="verify_ca",
-                   ssl_ca=world.certificate("other-ca")[0])
+    logins.refused(
+        "is signed by an unknown CA ('CN=ca')", user, ssl_mode="verify_ca", ssl_ca=world.certificate("other-ca")[0]
+    )
     logins.refused(world.dir / "nothing.pem", user, ssl_ca=world.dir / "nothing.pem")
     logins.refused("cannot use the CA certificates", user, ssl_ca=world.certificate("ca")[1])
 
     logins.present(sign(world, "elsewhere", "DNS:db.example,IP:10.9.8.7"))
-    logins.refused("is not for '127.0.0.1' but for: DNS:db.example, IP Address:10.9.8.7", user,
-                   ssl_mode="verify_identity", ssl_ca=logins.ca)
+    logins.refused(
+        "is not for '127.0.0.1' but for: DNS:db.example, IP Address:10.9.8.7",
+        user,
+        ssl_mode="verify_identity",
+        ssl_ca=logins.ca,
+    )
     logins.works(user, "verify_ca")
 
     logins.present(sign(world, "expired", "IP:127.0.0.1", valid_for=5))  # a server does not load an expired one

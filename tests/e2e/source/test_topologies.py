@@ -1,4 +1,5 @@
 """Sources that are not simply one server: each transaction is held once, and each replica gets it once."""
+
 from harness import MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_0, NEWEST, PASSWORD, flavours, wait_for, wait_until
 from harness.ledger import ids_in_files
 
@@ -62,6 +63,7 @@ def newest_era(node):
 
 # ---- a source that is a replica too
 
+
 @flavours(full=MARIADB, soak=NEWEST)
 def test_the_source_may_be_a_replica_of_another_server(world):
     top = first_source(world, "top")
@@ -108,6 +110,7 @@ def test_of_two_servers_that_replicate_from_each_other_either_can_be_followed(wo
 
 
 # ---- a cluster below another cluster
+
 
 @flavours(full=MARIADB, soak=NEWEST)
 def test_a_cluster_follows_a_node_of_another_cluster(world):
@@ -166,8 +169,10 @@ def test_a_new_cluster_gets_all_eras_of_the_upper_one_or_begins_in_the_era_of_it
     wait_all_commits_held(upper, new)
 
     def files(node):
-        return {(file.parent.name, file.name): file.read_bytes()
-                for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*")}
+        return {
+            (file.parent.name, file.name): file.read_bytes()
+            for file in node.dir.glob("data/binlog/[0-9]*/mysql-bin.[0-9]*")
+        }
 
     _, lower = new_cluster(world, upper)
     replica = world.replica(lower)
@@ -177,8 +182,15 @@ def test_a_new_cluster_gets_all_eras_of_the_upper_one_or_begins_in_the_era_of_it
     check_replica(replica, new)
 
     late = world.cluster(1, first_id=3).any()
-    late.holdfast("source", "set", f"host={upper.address},{upper.address}", "user=follower", "password=-",
-                  f"start={upper.gtids(new)}", input=PASSWORD)
+    late.holdfast(
+        "source",
+        "set",
+        f"host={upper.address},{upper.address}",
+        "user=follower",
+        "password=-",
+        f"start={upper.gtids(new)}",
+        input=PASSWORD,
+    )
     late.holdfast("source", "start")
     commit_some(new)
     wait_all_commits_held(upper, new)
@@ -191,6 +203,7 @@ def test_a_new_cluster_gets_all_eras_of_the_upper_one_or_begins_in_the_era_of_it
 
 
 # ---- replicas whose source dies
+
 
 @flavours(full=[MYSQL, MYSQL_5_7], soak=[*NEWEST, MYSQL_8_0])
 def test_a_stopped_replica_is_brought_what_it_lacks_unless_it_has_two_channels(world):
@@ -207,8 +220,10 @@ def test_a_stopped_replica_is_brought_what_it_lacks_unless_it_has_two_channels(w
 
     compensate = ["compensate", replica.address, "--db-user", "ops", "--via", node.address]
     if not replica.has_old_words:
-        replica.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'x', "
-                    "SOURCE_AUTO_POSITION = 1 FOR CHANNEL 'other'")
+        replica.sql(
+            "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'x', "
+            "SOURCE_AUTO_POSITION = 1 FOR CHANNEL 'other'"
+        )
         node.refused("several_channels", *compensate)
         replica.sql("RESET REPLICA ALL FOR CHANNEL 'other'")
     assert world.ledger.lost(replica)
@@ -222,12 +237,15 @@ def test_a_replica_with_a_list_of_sources_finds_a_node_and_then_another_by_itsel
     source = world.protected_source(cluster)
     source.add_user("repl", logged=False)
     replica = world.server("replica")
-    replica.sql(f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{source.host}', SOURCE_PORT = {source.port}, "
-                f"SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', SOURCE_SSL = 1, SOURCE_AUTO_POSITION = 1, "
-                "SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 2, SOURCE_CONNECTION_AUTO_FAILOVER = 1")
+    replica.sql(
+        f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{source.host}', SOURCE_PORT = {source.port}, "
+        f"SOURCE_USER = 'repl', SOURCE_PASSWORD = '{PASSWORD}', SOURCE_SSL = 1, SOURCE_AUTO_POSITION = 1, "
+        "SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 2, SOURCE_CONNECTION_AUTO_FAILOVER = 1"
+    )
     for rank, each in enumerate([source, *cluster]):
-        replica.sql(f"SELECT asynchronous_connection_failover_add_source('', '{each.host}', {each.port}, '', "
-                    f"{90 - rank})")
+        replica.sql(
+            f"SELECT asynchronous_connection_failover_add_source('', '{each.host}', {each.port}, '', {90 - rank})"
+        )
     replica.sql("START REPLICA")
     commit_some(source)
     replica.catch_up(source)

@@ -2,6 +2,7 @@
 
 Each trouble raises its alerts, and nothing else does.
 """
+
 import json
 import re
 import urllib.parse
@@ -9,8 +10,20 @@ import urllib.request
 
 import pytest
 
-from harness import (MARIADB, MYSQL, PASSWORD, SOURCES, SmallDisk, Topology, Uploads, flavours, holds_for, need,
-                     wait_for, wait_until)
+from harness import (
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    SOURCES,
+    SmallDisk,
+    Topology,
+    Uploads,
+    flavours,
+    holds_for,
+    need,
+    wait_for,
+    wait_until,
+)
 from harness.programs import built
 
 MONITORING = SOURCES / "packaging/monitoring"
@@ -23,14 +36,29 @@ class Prometheus:
         rules = (MONITORING / "holdfast.rules.yml").read_text()
         rules = re.sub(r"(?m)^( *for:) .*", r"\1 5s", rules) if hurried else rules
         world.file("rules.yml", re.sub("instance:holdfast_disk_full:seconds < .* or ", "", rules))
-        config = world.file("prometheus.yml", json.dumps({
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": ["rules.yml"],
-            "scrape_configs": [{"job_name": "holdfast",
-                                "static_configs": [{"targets": [node.http_address for node in cluster]}]}]}))
+        config = world.file(
+            "prometheus.yml",
+            json.dumps(
+                {
+                    "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+                    "rule_files": ["rules.yml"],
+                    "scrape_configs": [
+                        {
+                            "job_name": "holdfast",
+                            "static_configs": [{"targets": [node.http_address for node in cluster]}],
+                        }
+                    ],
+                }
+            ),
+        )
         self.address = f"127.0.0.1:{world.port()}"
-        world.start(need("prometheus") / "bin/prometheus", f"--config.file={config}",
-                    f"--storage.tsdb.path={world.dir}/tsdb", f"--web.listen-address={self.address}",
-                    log="prometheus.log")
+        world.start(
+            need("prometheus") / "bin/prometheus",
+            f"--config.file={config}",
+            f"--storage.tsdb.path={world.dir}/tsdb",
+            f"--web.listen-address={self.address}",
+            log="prometheus.log",
+        )
         wait_until(lambda: self.query('sum(up{job="holdfast"}) == 3') and self.query("holdfast_protected"))
 
     def query(self, expression):
@@ -40,8 +68,10 @@ class Prometheus:
 
     def firing(self):
         """The names of the alerts; for HoldfastProblem, the kind of the problem."""
-        return {alert["metric"].get("kind", alert["metric"]["alertname"])
-                for alert in self.query('ALERTS{alertstate="firing"}')}
+        return {
+            alert["metric"].get("kind", alert["metric"]["alertname"])
+            for alert in self.query('ALERTS{alertstate="firing"}')
+        }
 
     def expect(self, *alerts, seconds=5):
         """Exactly these alerts begin to fire, and go on firing."""
@@ -110,7 +140,19 @@ def test_a_refused_generate_keeps_the_password_of_prometheus(world):
     cluster.holdfast("generate", "prometheus", password.parent)
     before = password.read_text()
     cluster.add_user("eye", "monitor")
-    assert world.run(built("holdfast"), "-h", cluster[1].address, "-u", "eye", "--ssl-ca", password.parent / "holdfast-ca.pem",
-                     "generate", "prometheus", password.parent, env={"HOLDFAST_PASSWORD": PASSWORD}, check=False).status
+    assert world.run(
+        built("holdfast"),
+        "-h",
+        cluster[1].address,
+        "-u",
+        "eye",
+        "--ssl-ca",
+        password.parent / "holdfast-ca.pem",
+        "generate",
+        "prometheus",
+        password.parent,
+        env={"HOLDFAST_PASSWORD": PASSWORD},
+        check=False,
+    ).status
     cluster.holdfast("generate", "prometheus", password.parent)
     assert password.read_text() == before

@@ -1,4 +1,5 @@
 """docs/json.md is a contract: each command prints the fields that the page lists, with their types, and no others."""
+
 import json
 import re
 
@@ -23,9 +24,11 @@ def read_page():
     """Returns the rows under each title: (field, type, is it optional?)."""
     page = {}
     for titles, body in re.findall(r"^### (.*)\n((?:(?!#).*\n)*)", (SOURCES / "docs/json.md").read_text(), re.M):
-        rows = [(field, kind, meaning.strip().startswith("optional"))
-                for fields, kind, meaning in re.findall(r"^\| (`.*?) \| (.*?) \|(.*)\|$", body, re.M)
-                for field in re.findall("`(.*?)`", fields)]
+        rows = [
+            (field, kind, meaning.strip().startswith("optional"))
+            for fields, kind, meaning in re.findall(r"^\| (`.*?) \| (.*?) \|(.*)\|$", body, re.M)
+            for field in re.findall("`(.*?)`", fields)
+        ]
         page.update(dict.fromkeys(re.findall("`(.*?)`", titles), rows))
     return page
 
@@ -46,8 +49,9 @@ def differences(value, fields, where="$"):
 
     def compare(name, item):
         name = "*" if "*" in names else name
-        return differences(item, [(path[1:], *rest) for path, *rest in fields if path[:1] == (name,)],
-                           f"{where}.{name}")
+        return differences(
+            item, [(path[1:], *rest) for path, *rest in fields if path[:1] == (name,)], f"{where}.{name}"
+        )
 
     if not fields:
         yield f"{where} is not documented"
@@ -98,7 +102,10 @@ def commands(node):
 def test_the_comparison_notices_each_kind_of_difference():
     fields = list(promised("source stop"))
     assert sorted(differences({"ok": 1, "statements": [{"sql": "", "server": None, "more": 0}]}, fields)) == [
-        "$.dry_run is missing", "$.ok has the wrong type: 1", "$.statements.[].more is not documented"]
+        "$.dry_run is missing",
+        "$.ok has the wrong type: 1",
+        "$.statements.[].more is not documented",
+    ]
 
 
 @pytest.mark.quick
@@ -123,10 +130,22 @@ def test_a_failure_is_an_object(world):
 
 def check_hold(contract, source):
     node = contract.cluster[1]
-    reader = node.world.start(need(source.flavour) / "bin/mysqlbinlog", "-R", "-h", node.host, "-P", node.port,
-                              "-usomebody", f"-p{PASSWORD}", "--stop-never", "mysql-bin.000001", log="reader.log")
-    server_id = wait_until(lambda: [row["server_id"] for row in contract.check("user holds")
-                                    if row["state"] == "connected"])[0]
+    reader = node.world.start(
+        need(source.flavour) / "bin/mysqlbinlog",
+        "-R",
+        "-h",
+        node.host,
+        "-P",
+        node.port,
+        "-usomebody",
+        f"-p{PASSWORD}",
+        "--stop-never",
+        "mysql-bin.000001",
+        log="reader.log",
+    )
+    server_id = wait_until(
+        lambda: [row["server_id"] for row in contract.check("user holds") if row["state"] == "connected"]
+    )[0]
     reader.kill()
     wait_until(lambda: contract.check("user holds")[0]["state"] == "away")
     contract.check("user release", "somebody", server_id)
@@ -137,10 +156,20 @@ def check_lists(contract, source):
     contract.check("check --gtids", gtids)
     assert contract.check("check --gtids", "")["missing_there"] == gtids
     contract.check("gtid wait", gtids)
-    for title in ("source show", "check --source", "member list", "log list", "log events", "setting list", "user list"):
+    for title in (
+        "source show",
+        "check --source",
+        "member list",
+        "log list",
+        "log events",
+        "setting list",
+        "user list",
+    ):
         assert contract.check(title)
     found = contract.cluster.holdfast("--format", "json", "log", "find", quiet=True).out.splitlines()
-    assert found and not [wrong for line in found for wrong in differences(json.loads(line), list(promised("log find")))]
+    assert found and not [
+        wrong for line in found for wrong in differences(json.loads(line), list(promised("log find")))
+    ]
     contract.seen.add("log find")
     assert any(server["connection"] for server in contract.check("server list"))
     assert contract.check("log verify")["files"]
@@ -205,7 +234,9 @@ def check_undo(contract, source):
     source.sql("CREATE TABLE hf_load.undone (id INT PRIMARY KEY, a INT)")
     position = source.gtids()
     source.sql("INSERT INTO hf_load.undone VALUES (1, 1), (2, 2)")
-    mistake = source.gtids() if source.is_mariadb else source.value(f"SELECT GTID_SUBTRACT(@@gtid_executed, '{position}')")
+    mistake = (
+        source.gtids() if source.is_mariadb else source.value(f"SELECT GTID_SUBTRACT(@@gtid_executed, '{position}')")
+    )
     source.sql("UPDATE hf_load.undone SET a = 0 WHERE id = 1")
     report = contract.ops("undo", mistake, "--skip-conflicts", "--apply", "--yes")
     assert report["conflicts"][0]["time"] and report["committed"]
@@ -213,7 +244,9 @@ def check_undo(contract, source):
 
 def check_verify(contract, topology):
     source, _, third = topology.servers
-    source.sql("CREATE DATABASE drift; CREATE TABLE drift.t (id INT PRIMARY KEY); CREATE TABLE drift.m (id INT) ENGINE=MEMORY")
+    source.sql(
+        "CREATE DATABASE drift; CREATE TABLE drift.t (id INT PRIMARY KEY); CREATE TABLE drift.m (id INT) ENGINE=MEMORY"
+    )
     third.catch_up(source)
     third.locally("INSERT INTO drift.t VALUES (1)")
     words = third, "--table", "drift.*", "--rate", "100"
@@ -230,9 +263,11 @@ def check_source_changes(contract, topology):
     contract.ops("rotate accounts", "--dry-run")
     contract.ops("rotate all", "--dry-run")
     assert sorted(contract.ops("source manage", heir, third, "--auto")["candidates"]) == sorted(
-        server.address for server in topology.servers)
-    assert {server["address"]: server["role"] for server in contract.check("server list") if server["role"] != "reader"} == {
-        source.address: "source", heir.address: "replica", third.address: "replica"}
+        server.address for server in topology.servers
+    )
+    assert {
+        server["address"]: server["role"] for server in contract.check("server list") if server["role"] != "reader"
+    } == {source.address: "source", heir.address: "replica", third.address: "replica"}
     third.sql("STOP REPLICA SQL_THREAD; SET GLOBAL binlog_format = STATEMENT; START REPLICA SQL_THREAD")
     blocked = topology.cluster.json("check", "--db-user", "ops", check=False)["blocked"]
     for title in ("check", "check --servers"):

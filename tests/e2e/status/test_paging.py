@@ -1,4 +1,5 @@
 """Every automatic failover notifies the operator, routine work does not, and status is true meanwhile."""
+
 import contextlib
 import json
 import re
@@ -68,6 +69,7 @@ def nobody_is_paged(topology):
 
 # ---- failovers
 
+
 @pytest.mark.alone
 @flavours(full=MARIADB, soak=MYSQL)
 def test_every_automatic_failover_is_reported_although_it_heals_at_once(world):
@@ -77,8 +79,16 @@ def test_every_automatic_failover_is_reported_although_it_heals_at_once(world):
         old, leader, began = topology.source, cluster.leader(), now()
         old.kill()
         if with_leader:
-            wait_until(lambda: [row["Step"] in ("writable", "done") for row in leader.rows("SHOW SOURCE CHANGES")
-                                if row["Old"] == old.address] == [True])
+            wait_until(
+                lambda: (
+                    [
+                        row["Step"] in ("writable", "done")
+                        for row in leader.rows("SHOW SOURCE CHANGES")
+                        if row["Old"] == old.address
+                    ]
+                    == [True]
+                )
+            )
             leader.kill()
             leader.start()
         topology.wait_failover()
@@ -112,8 +122,13 @@ def test_status_does_not_contradict_a_source_whose_machine_is_off(world):
         topology.wait_failover()
     seen = [json.loads(result.out) for result in results]
     assert not [s for s in seen if "member_cannot_reach_source" in [p["kind"] for p in s["problems"] or []]]
-    assert not [s for s in seen if s["source"]["failover"] == "not possible" and s["source"]["address"] == old.address
-                and not s["source"]["change"]]
+    assert not [
+        s
+        for s in seen
+        if s["source"]["failover"] == "not possible"
+        and s["source"]["address"] == old.address
+        and not s["source"]["change"]
+    ]
     change = cluster.json("history")[0]
     assert change["cause"] == "the source did not answer"
     assert abs(change["writes_down_ms"] / 1000 - world.ledger.longest_outage(began)) < 1
@@ -139,8 +154,12 @@ def test_the_journal_has_a_failover_in_a_few_lines_and_the_end_of_each_verificat
     node.start()
     topology.set("verify_interval=1")
     # A node that has just started hands the leadership back if it has not heard from the source yet.
-    wait_until(lambda: (cluster.leader() is node or cluster.holdfast("member", "lead", node.id)) and
-               f"a pass has ended server={topology.heir.address} result=verified" in node.log_text())
+    wait_until(
+        lambda: (
+            (cluster.leader() is node or cluster.holdfast("member", "lead", node.id))
+            and f"a pass has ended server={topology.heir.address} result=verified" in node.log_text()
+        )
+    )
     topology.set("verify_rate=0")
     topology.wait_whole()
     before = len(node.log_text())
@@ -149,7 +168,9 @@ def test_the_journal_has_a_failover_in_a_few_lines_and_the_end_of_each_verificat
     lines = node.log_text()[before:].splitlines()
     print(*lines, sep="\n")
     assert all(re.match("(INFO|WARN) ", line) for line in lines)
-    story = dict.fromkeys(re.sub("; retrying .*", "", line) for line in lines if re.search(" main: (source|failover):", line))
+    story = dict.fromkeys(
+        re.sub("; retrying .*", "", line) for line in lines if re.search(" main: (source|failover):", line)
+    )
     assert len(story) <= 14 and not [line for line in story if "> " in line]
     assert re.search("process ended.*writes_down_ms=", "".join(story))
 
@@ -160,9 +181,11 @@ def test_a_long_error_of_a_failover_ends_after_a_whole_word(world):
     cluster = topology.cluster
     topology.set("failover=off")
     for server in topology.heir, topology.third:
-        server.sql("STOP REPLICA; SET GLOBAL replicate_ignore_db = 'scratch', GLOBAL slave_exec_mode = IDEMPOTENT, "
-                   "GLOBAL gtid_domain_id = 7, GLOBAL tx_read_only = ON, GLOBAL binlog_format = MIXED, "
-                   "GLOBAL binlog_checksum = NONE; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600")
+        server.sql(
+            "STOP REPLICA; SET GLOBAL replicate_ignore_db = 'scratch', GLOBAL slave_exec_mode = IDEMPOTENT, "
+            "GLOBAL gtid_domain_id = 7, GLOBAL tx_read_only = ON, GLOBAL binlog_format = MIXED, "
+            "GLOBAL binlog_checksum = NONE; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 600"
+        )
     topology.switch_off(topology.source)
     topology.set("failover=auto")
     cluster.wait_variable("failover_reason", "^there is no candidate")
@@ -171,6 +194,7 @@ def test_a_long_error_of_a_failover_ends_after_a_whole_word(world):
 
 
 # ---- routine work
+
 
 @flavours(full=BOTH)
 def test_a_rolling_restart_a_drill_and_a_stop_of_the_source_page_nobody(world):
@@ -189,7 +213,9 @@ def test_a_rolling_restart_a_drill_and_a_stop_of_the_source_page_nobody(world):
         old.stop()
         topology.switch_on(old)
     assert [(change["kind"], change["cause"]) for change in cluster.json("history")] == [
-        ("switch", "the source's service was stopped"), ("switch", "an operator asked for it")]
+        ("switch", "the source's service was stopped"),
+        ("switch", "an operator asked for it"),
+    ]
 
 
 def only_one_candidate(world):
@@ -237,6 +263,7 @@ def test_a_long_alter_pages_nobody_and_does_not_prevent_a_failover(world):
 
 # ---- a loss window
 
+
 @flavours(full=MYSQL)
 def test_an_open_loss_window_counts_its_transactions(world):
     cluster = world.cluster()
@@ -246,7 +273,7 @@ def test_an_open_loss_window_counts_its_transactions(world):
     source.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; CREATE DATABASE shop")
 
     def counted():
-        text, = [p["text"] for p in cluster.json("status")["problems"] if p["kind"] == "loss_window"] or [""]
+        (text,) = [p["text"] for p in cluster.json("status")["problems"] if p["kind"] == "loss_window"] or [""]
         return int(re.search(r"(\d+) so far", text)[1]) if "so far" in text else 0
 
     first = wait_until(counted)

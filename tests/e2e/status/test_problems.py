@@ -4,6 +4,7 @@ A test names its kinds in @raises, and calls outputs.expect() for each. If such 
 command, the test also has to end it with outputs.cure(). The last test fails if a kind of
 protocol/admin/problem_kinds.h has no test here.
 """
+
 import contextlib
 import re
 import secrets
@@ -14,8 +15,23 @@ import pytest
 
 from durability.test_setting import frozen_guard
 from failover.test_applications import give_up_login
-from harness import (ALL, BOTH, Browser, MARIADB, MYSQL, PASSWORD, SOURCES, SickDisk, SmallDisk, Uploads, Volumes,
-                     flavours, holds_for, wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    Browser,
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    SOURCES,
+    SickDisk,
+    SmallDisk,
+    Uploads,
+    Volumes,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
 from harness.backups import backup_words, create_backup
 from harness.damage import damage_end_of_log, flip
 from harness.pages import substitute, type_at_terminal
@@ -26,7 +42,9 @@ pytestmark = pytest.mark.background
 raises = pytest.mark.raises_problems
 
 EFFECTS = dict(re.findall(r"^ +K\((\w+), (\w+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M))
-DELAYS = dict(re.findall(r"^ +K\((\w+), \w+, \w+, (\d+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M))
+DELAYS = dict(
+    re.findall(r"^ +K\((\w+), \w+, \w+, (\d+),", (SOURCES / "protocol/admin/problem_kinds.h").read_text(), re.M)
+)
 
 
 class Outputs:
@@ -37,8 +55,9 @@ class Outputs:
         self.uncured = set()
 
     def new_cluster(self, size=3, config=None, **options):
-        self.cluster = self.world.cluster(size, {"alarm": {"command": self.hook.path}, **(config or {})},
-                                          http=True, **options)
+        self.cluster = self.world.cluster(
+            size, {"alarm": {"command": self.hook.path}, **(config or {})}, http=True, **options
+        )
         return self.cluster
 
     def listed(self, kind, subject="", node=None):
@@ -72,8 +91,11 @@ class Outputs:
 
             screen = node.holdfast("status", quiet=True)
             assert re.match(r"writes: [^()\n]{1,110}\nprotected: [^()\n]{1,88}\n", screen.out), screen.out
-            assert not [line for line in screen.out.splitlines()  # commands and paths stay whole, for pasting
-                        if len(line) > 100 and not line.startswith(" " * 6) and len(line.split()) > 1]
+            assert not [
+                line
+                for line in screen.out.splitlines()  # commands and paths stay whole, for pasting
+                if len(line) > 100 and not line.startswith(" " * 6) and len(line.split()) > 1
+            ]
             status = screen.unwrapped
             assert f"{p['severity']}: {kind} ({p['subject']}) since " in status and advice in status
 
@@ -122,15 +144,29 @@ class Outputs:
         """Waits until `kind` is only a metric, and the text of the problem `cause` has these words for it."""
         __tracebackhide__ = True
         self.found.add(kind)
-        wait_until(lambda: f'kind="{kind}"' in self.cluster.leader().get("/metrics").text
-                   and not self.listed(kind) and words in (self.listed(cause) or {}).get("text", ""))
+        wait_until(
+            lambda: (
+                f'kind="{kind}"' in self.cluster.leader().get("/metrics").text
+                and not self.listed(kind)
+                and words in (self.listed(cause) or {}).get("text", "")
+            )
+        )
 
     def expect_end(self, kind, subject=""):
         __tracebackhide__ = True
         wait_until(lambda: not self.listed(kind, subject), what=f"{kind} has ended")
         wait_for(lambda: [call[0] for call in self.hook.calls() if call[1] == kind and subject in call[2]][-1], "ends")
-        wait_until(lambda: not [node for node in self.cluster if node.awake and re.search(
-            rf'kind="{kind}".*subject="[^"]*{re.escape(subject)}', node.get("/metrics").text)], 5)
+        wait_until(
+            lambda: (
+                not [
+                    node
+                    for node in self.cluster
+                    if node.awake
+                    and re.search(rf'kind="{kind}".*subject="[^"]*{re.escape(subject)}', node.get("/metrics").text)
+                ]
+            ),
+            5,
+        )
 
 
 @pytest.fixture
@@ -239,6 +275,7 @@ def test_a_changed_key_and_an_accepted_risk(world, outputs):
 
 
 # ---- the members
+
 
 @flavours(full=MARIADB)
 @raises("disk_slow", "member_behind", "disk_hangs", "majority_cannot_write", "commits_stalled")
@@ -390,6 +427,7 @@ def test_a_member_that_fetches_files(world, outputs):
 
 # ---- the source
 
+
 @flavours(full=MARIADB, soak=ALL)
 @raises("source_disk_hangs")
 @pytest.mark.on_disk
@@ -470,7 +508,9 @@ def test_a_protection_that_is_weakened(world, outputs):
 
     source.sql("SET GLOBAL rpl_semi_sync_source_wait_point = AFTER_COMMIT")
     cluster.holdfast("check", "--source", check=False)
-    wait_until(lambda: ["begins", "unsafe_setting"] in [call[:2] for call in outputs.hook.calls() if "wait_point" in call[2]])
+    wait_until(
+        lambda: ["begins", "unsafe_setting"] in [call[:2] for call in outputs.hook.calls() if "wait_point" in call[2]]
+    )
     cluster.holdfast("source", "stop", "--yes")
     assert wait_until(lambda: outputs.listed("source_stopped"))["command"].startswith("holdfast source protect")
     # The source's settings are unknown now, so its problems are not over.
@@ -546,8 +586,10 @@ def test_a_source_that_the_cluster_refuses(world, outputs):
     set_server_id(source.port)
     commit = world.background(source.sql, "CREATE DATABASE waits")
     # The hook hears of the end only when the cluster sees the source again.
-    outputs.cure(outputs.expect("commits_waiting", source.address, "holdfast source release"),
-                 then=lambda _: (commit.result(30), ops(cluster, "protect", source.address)))
+    outputs.cure(
+        outputs.expect("commits_waiting", source.address, "holdfast source release"),
+        then=lambda _: (commit.result(30), ops(cluster, "protect", source.address)),
+    )
 
 
 @flavours(full=MARIADB)
@@ -561,9 +603,19 @@ def test_a_source_that_is_slow(world, outputs):
         source.sql("INSERT INTO big.t VALUES (REPEAT('x', 4 << 20))")
     cable = world.cable(source)
     cable.delay = 0.1
-    for check in ("GLOBAL.rpl_semi_sync_master_enabled", "wait_point", "master_timeout", "wait_no_slave",
-                  "sync_binlog", "innodb_flush_log", "GLOBAL.binlog_format", "binlog_expire", "expire_logs_days",
-                  "SHOW GRANTS", "MASTER STATUS"):
+    for check in (
+        "GLOBAL.rpl_semi_sync_master_enabled",
+        "wait_point",
+        "master_timeout",
+        "wait_no_slave",
+        "sync_binlog",
+        "innodb_flush_log",
+        "GLOBAL.binlog_format",
+        "binlog_expire",
+        "expire_logs_days",
+        "SHOW GRANTS",
+        "MASTER STATUS",
+    ):
         cable.hold(matching=check)  # each check waits two seconds for its answer
     cluster.follow(source, "start=oldest")
     outputs.expect("settings_unchecked", source.address)
@@ -571,6 +623,7 @@ def test_a_source_that_is_slow(world, outputs):
 
 
 # ---- source changes
+
 
 @flavours(full=MARIADB)
 @raises("source_changing", "change_unfinished", "failover_hook_failed")
@@ -655,8 +708,10 @@ def test_servers_that_differ_or_cannot_be_compared(world, outputs):
     candidate = manage(world, cluster)
     source = next(server for server in world.servers if server is not candidate)
     cluster.holdfast("setting", "set", "verify_rate=0")
-    source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1);"
-               "CREATE TABLE large ENGINE=MyISAM SELECT seq FROM seq_1_to_200000")
+    source.sql(
+        "CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1);"
+        "CREATE TABLE large ENGINE=MyISAM SELECT seq FROM seq_1_to_200000"
+    )
     candidate.catch_up(source)
     cluster.holdfast("setting", "set", "verify_interval=1")
     cluster.holdfast("setting", "set", "verify_rate=50")
@@ -763,7 +818,9 @@ def test_a_proxy_that_does_not_know_a_new_candidate(world, outputs):
 
     candidate = candidate_of(world, cluster, source)
     world.supervise(report_like_haproxy)
-    assert candidate.address in outputs.expect("proxy_outdated", command="holdfast generate haproxy", seconds=120)["text"]
+    assert (
+        candidate.address in outputs.expect("proxy_outdated", command="holdfast generate haproxy", seconds=120)["text"]
+    )
 
 
 @flavours(full=MARIADB)
@@ -789,7 +846,9 @@ def test_a_proxy_that_does_not_know_the_source(world, outputs):
         node.https = True
         node.start()
     wait_until(lambda: outputs.listed("proxy_outdated") and not outputs.listed("member_unreachable"))
-    outputs.cure(problem, then=lambda configuration: known.append(re.search(r"set-query knows=(\S+)", configuration)[1]))
+    outputs.cure(
+        problem, then=lambda configuration: known.append(re.search(r"set-query knows=(\S+)", configuration)[1])
+    )
 
 
 @flavours(full=MARIADB)
@@ -815,16 +874,23 @@ def test_nobody_is_told_to_free_the_commits_of_a_source_that_is_being_replaced(w
     protected.wait_rewindable()  # the monitor has seen the source protected, and goes on watching it
     old.sql("CREATE DATABASE d; CREATE TABLE d.t (i INT PRIMARY KEY)")
     cluster.holdfast("source", "repair", "--account", "remove")  # so the leader cannot finish the change
-    world.start(*cluster[1].command(*protected.ops_words("failover", protected.heir, "--force", "--accept-data-loss=test")),
-                env={"HOLDFAST_PAUSE_AFTER": "closed"}, log="promote.log")
+    world.start(
+        *cluster[1].command(*protected.ops_words("failover", protected.heir, "--force", "--accept-data-loss=test")),
+        env={"HOLDFAST_PAUSE_AFTER": "closed"},
+        log="promote.log",
+    )
     wait_for(lambda: protected.change()["step"], "closed")
     world.background(old.sql, "INSERT INTO d.t VALUES (2)")
-    commands = wait_until(lambda: [row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL")
-                                   if row["Kind"] == "commits_waiting"])
+    commands = wait_until(
+        lambda: [
+            row["Command"] for row in cluster.leader().rows("SHOW PROBLEMS LOCAL") if row["Kind"] == "commits_waiting"
+        ]
+    )
     assert commands == ["holdfast history"]
 
 
 # ---- replicas
+
 
 @flavours(full=MARIADB)
 @raises("hold_at_risk", "hold_given_up")
@@ -868,8 +934,9 @@ def test_replicas_with_trouble(world, outputs):
 
     replica.catch_up(source)
     replica.sql("STOP REPLICA; CREATE DATABASE errant")
-    replica.sql("CHANGE MASTER TO MASTER_USE_GTID = current_pos; START REPLICA" if replica.is_mariadb else
-                "START REPLICA")
+    replica.sql(
+        "CHANGE MASTER TO MASTER_USE_GTID = current_pos; START REPLICA" if replica.is_mariadb else "START REPLICA"
+    )
     outputs.expect("errant_replica", command="holdfast check")
 
 
@@ -890,6 +957,7 @@ def test_a_damaged_log(world, outputs):
 
 
 # ---- a node's own problems, seen from another node
+
 
 @flavours(full=MARIADB)
 @raises("old_secrets")
@@ -926,8 +994,23 @@ def test_a_node_with_bad_files(world, outputs):
     for node in cluster:
         node.stop()
     world.file("members-secret", secrets.token_urlsafe(32))
-    world.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=node", "-days", "5",
-              "-keyout", world.dir / "short.key", "-out", world.dir / "short.pem", quiet=True)
+    world.run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:2048",
+        "-nodes",
+        "-subj",
+        "/CN=node",
+        "-days",
+        "5",
+        "-keyout",
+        world.dir / "short.key",
+        "-out",
+        world.dir / "short.pem",
+        quiet=True,
+    )
     cluster[3].configure({"mysql": {"ssl_cert": world.dir / "short.pem", "ssl_key": world.dir / "short.key"}})
     cluster.start()
     outputs.expect("certificate_expiring", "node 3 clients")
@@ -1021,7 +1104,9 @@ def test_an_archive_that_refuses_everything(world, outputs):
     uploads.wait_caught_up()
     shown = cluster.any().status()["archive"]
     page = outputs.browser.text(cluster[1])
-    assert all(shown[second].replace("T", " ").rstrip("Z") in page for second in ("first_recoverable", "last_recoverable"))
+    assert all(
+        shown[second].replace("T", " ").rstrip("Z") in page for second in ("first_recoverable", "last_recoverable")
+    )
 
     s3.proxy.fail(status=403, code="AccessDenied")
     with world.load(source):
@@ -1090,6 +1175,7 @@ def test_an_archive_that_has_what_a_recovered_cluster_lacks(world, outputs):
 
 # ---- the list as a whole
 
+
 @flavours(full=MARIADB)
 def test_a_silent_leader_is_never_an_empty_list(world):
     cluster = world.cluster()
@@ -1102,6 +1188,12 @@ def test_a_silent_leader_is_never_an_empty_list(world):
 
 @pytest.mark.quick
 def test_every_kind_has_a_test():
-    raised = {kind for test in globals().values() if callable(test) and hasattr(test, "__code__")
-              for mark in getattr(test, "pytestmark", []) if mark.name == "raises_problems" for kind in mark.args}
+    raised = {
+        kind
+        for test in globals().values()
+        if callable(test) and hasattr(test, "__code__")
+        for mark in getattr(test, "pytestmark", [])
+        if mark.name == "raises_problems"
+        for kind in mark.args
+    }
     assert EFFECTS and raised == set(EFFECTS), "give each kind a test with @raises in this file"

@@ -1,4 +1,5 @@
 """What an operator sees of a cluster in `holdfast status` and in the lists of replicas."""
+
 import re
 import time
 
@@ -20,8 +21,7 @@ def wait_check(node, status, text, seconds=30):
 
 
 def replicas_at(node):
-    return [(row["Node"], row["Server_id"], row["Account"], row["State"])
-            for row in node.rows("SHOW CLUSTER REPLICAS")]
+    return [(row["Node"], row["Server_id"], row["Account"], row["State"]) for row in node.rows("SHOW CLUSTER REPLICAS")]
 
 
 @flavours(full=MARIADB, soak=NEWEST)
@@ -31,8 +31,9 @@ def test_every_node_lists_the_replicas_of_all_nodes(world):
     replica = world.replica(cluster[3])
     replica.catch_up(source)
     wait_for(lambda: replicas_at(cluster[1]), [(3, replica.port, "repl", "connected")])
-    wait_for(lambda: [(row["unsent_bytes"], row["lag_seconds"]) for row in cluster[1].status()["replicas"]],
-             [(0, None)])  # without an account there, nobody knows what it has applied
+    wait_for(
+        lambda: [(row["unsent_bytes"], row["lag_seconds"]) for row in cluster[1].status()["replicas"]], [(0, None)]
+    )  # without an account there, nobody knows what it has applied
 
     replica.sql("STOP REPLICA")
     wait_for(lambda: replicas_at(cluster[2]), [(3, replica.port, "repl", "gone")])
@@ -69,7 +70,9 @@ def test_missing_nodes_are_in_the_verdict_and_in_the_exit_status(world):
     before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     leader.kill()
     wait_check(last, 1, "protected: unknown, because this node sees no leader")  # an election would look the same
-    wait_check(last, 2, "commits wait, unless other nodes have a leader; protected: no, because this node sees no leader")
+    wait_check(
+        last, 2, "commits wait, unless other nodes have a leader; protected: no, because this node sees no leader"
+    )
     assert "quorum lost: 1 of 3 voters answers" in last.status()["protected_reason"]
     assert last.status()["protected_since"] >= before
 

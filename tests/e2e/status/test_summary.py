@@ -1,4 +1,5 @@
 """`holdfast status` fits one screen, and reports one fault as one problem."""
+
 import re
 
 import pytest
@@ -45,13 +46,15 @@ def test_a_healthy_cluster_fits_24_lines_of_80_columns(world):
         assert len(text.splitlines()) <= 24 and max(map(len, text.splitlines())) <= 80
         table = text.split("\n\n")[-1].splitlines()[1:]
         assert sorted(re.split("  +", row)[1] for row in table) == sorted(
-            each.address for each in (*topology.servers, *cluster))
+            each.address for each in (*topology.servers, *cluster)
+        )
         assert max(len(re.sub(r"\S+:\d+", LONG_ADDRESS, row)) for row in table) <= 80
     assert "\nterm:" in cluster.holdfast("status", "--verbose").out
 
 
 def expect_one_problem(cluster, kind, advice, status=1):
     """Waits until this is the only problem apart from stored alarms, and says that it prevents a failover."""
+
     def is_alone():
         problems = [p for p in cluster.json("status")["problems"] if not p["alarm"] and p["kind"] != "no_barrier"]
         assert [p["kind"] for p in problems] == [kind], problems

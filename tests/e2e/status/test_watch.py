@@ -1,4 +1,5 @@
 """holdfast-watch: health checks, metrics, logins over TLS, the alarm hook, and the page."""
+
 import base64
 import http.client
 import json
@@ -161,8 +162,11 @@ def test_over_the_network_there_is_tls_and_a_login(world):
     def status_of(path, login=None):
         connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trusting)
         try:
-            connection.request("GET", path, headers={
-                "Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {})
+            connection.request(
+                "GET",
+                path,
+                headers={"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {},
+            )
             return connection.getresponse().status
         finally:
             connection.close()
@@ -175,6 +179,7 @@ def test_over_the_network_there_is_tls_and_a_login(world):
 
 
 # ---- the page in a browser
+
 
 def scene(browser, name, node, *patterns, absent=None):
     """Waits until the page matches all patterns, and not `absent`. Returns its text."""
@@ -200,25 +205,50 @@ def test_the_page_says_whether_we_are_safe_and_what_to_do(world):
     replica = world.replica(other)
     with world.load(source):
         wait_until(lambda: has_ack_sample(other))
-        scene(browser, "healthy", other, r"\|Protected\|Every commit is on the disks.*nothing to do",
-              r"acknowledged\|[0-9.,]+ ms", rf"\|{other.id} \(this one\) follower", rf"\|{leader.id} leader",
-              rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (nothing left to send|.* not sent yet)", absent=r"Problems\|")
+        scene(
+            browser,
+            "healthy",
+            other,
+            r"\|Protected\|Every commit is on the disks.*nothing to do",
+            r"acknowledged\|[0-9.,]+ ms",
+            rf"\|{other.id} \(this one\) follower",
+            rf"\|{leader.id} leader",
+            rf"Topology: 1 replica\|.*server_id {replica.port}\) replica +connected, (nothing left to send|.* not sent yet)",
+            absent=r"Problems\|",
+        )
 
         third.kill()
-        scene(browser, "dead-node", other, r"\|Protected, with a warning\|.*the next failure stops commits",
-              rf"Problems\|Node {third.id} has been unreachable[^|]*\|Start holdfastd.*member replace {third.id}",
-              rf"\|{third.id} unreachable")
+        scene(
+            browser,
+            "dead-node",
+            other,
+            r"\|Protected, with a warning\|.*the next failure stops commits",
+            rf"Problems\|Node {third.id} has been unreachable[^|]*\|Start holdfastd.*member replace {third.id}",
+            rf"\|{third.id} unreachable",
+        )
 
     leader.kill()
-    scene(browser, "no-majority", other, r"\|Commits are waiting\|.*This node sees no leader",
-          r"Problems\|Quorum lost[^|]*\|Start the nodes.*Only if commits cannot wait.*holdfast source release",
-          rf"\|{leader.id} unreachable", rf"\|{third.id} unreachable", absent="member replace")
+    scene(
+        browser,
+        "no-majority",
+        other,
+        r"\|Commits are waiting\|.*This node sees no leader",
+        r"Problems\|Quorum lost[^|]*\|Start the nodes.*Only if commits cannot wait.*holdfast source release",
+        rf"\|{leader.id} unreachable",
+        rf"\|{third.id} unreachable",
+        absent="member replace",
+    )
 
     cluster.start()
     cluster.wait_protected()
     source.kill()
-    scene(browser, "no-source", other, r"\|Writes are down\|The source does not answer\. The nodes .*is safe",
-          r"Problems\|Not following[^|]*\|Start the source again.*holdfast failover HOST")
+    scene(
+        browser,
+        "no-source",
+        other,
+        r"\|Writes are down\|The source does not answer\. The nodes .*is safe",
+        r"Problems\|Not following[^|]*\|Start the source again.*holdfast failover HOST",
+    )
 
 
 @flavours(full=MARIADB)
@@ -235,12 +265,21 @@ def test_the_page_draws_the_tree_and_the_last_change(world, topology):
     topology.load(source)
     # The page shows only a lower bound if a replica fell behind before the node began to measure its lag.
     lag = "lag (at least )?[1-9]"
-    text = scene(browser, "tree", node, "Topology: 2 replicas", rf"\|{source.address} source, 1",
-                 r"Highest replica lag\|[1-9]\d* s\|",
-                 rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, {lag}",
-                 rf"\|{delayed.address} replica, [0-9.]+ replicating, {lag}.*intentionally delayed by 10 min",
-                 r"Automatic failover\W*(ready|not possible)", rf"Candidates\W*{stopped.address}\|", "Nobody right now",
-                 rf"Recent events.*ago Switchover from {delayed.address} to {source.address}, because", absent=" gone")
+    text = scene(
+        browser,
+        "tree",
+        node,
+        "Topology: 2 replicas",
+        rf"\|{source.address} source, 1",
+        r"Highest replica lag\|[1-9]\d* s\|",
+        rf"\|{stopped.address} candidate, [0-9.]+ applier stopped, {lag}",
+        rf"\|{delayed.address} replica, [0-9.]+ replicating, {lag}.*intentionally delayed by 10 min",
+        r"Automatic failover\W*(ready|not possible)",
+        rf"Candidates\W*{stopped.address}\|",
+        "Nobody right now",
+        rf"Recent events.*ago Switchover from {delayed.address} to {source.address}, because",
+        absent=" gone",
+    )
     assert f"|{source.address} replica" not in text
 
     node.http_address = f"someone:{PASSWORD}@{node.http_address}"
@@ -257,14 +296,27 @@ def test_the_page_answers_at_a_glance_and_names_the_server_that_takes_over(world
     Uploads(world, topology.cluster).set()
     create_backup(world, topology.cluster, topology.heir)
     topology.load()
-    scene(browser, "managed", node, r"protection\|\d+ s old", rf"take over\|{preferred.address}\|Failover is automatic",
-          "2 of 2 verified", r"Restorable\|\d+ \w+ back\|No restore has been rehearsed", "A backup was completed")
+    scene(
+        browser,
+        "managed",
+        node,
+        r"protection\|\d+ s old",
+        rf"take over\|{preferred.address}\|Failover is automatic",
+        "2 of 2 verified",
+        r"Restorable\|\d+ \w+ back\|No restore has been rehearsed",
+        "A backup was completed",
+    )
     topology.heir.locally("INSERT INTO hf_load.commits VALUES (1, 1, '')")
     old.kill()
-    scene(browser, "failed-over", node,
-          rf"Recent events.*Automatic failover from {old.address} to {preferred.address}, because the source's process "
-          r"ended; writes were down for \d+\.\d s\.",
-          rf"Data differs\|The source differs from {topology.heir.address}", "Nobody right now")
+    scene(
+        browser,
+        "failed-over",
+        node,
+        rf"Recent events.*Automatic failover from {old.address} to {preferred.address}, because the source's process "
+        r"ended; writes were down for \d+\.\d s\.",
+        rf"Data differs\|The source differs from {topology.heir.address}",
+        "Nobody right now",
+    )
 
 
 @flavours(full=MYSQL)
@@ -273,9 +325,25 @@ def test_the_page_counts_200_replicas_and_lists_20(world):
     cluster = world.cluster(http=True)
     world.protected_source(cluster)
     world.replica(cluster[1])
-    readers = world.start(BUILD / "tests/bench/stream_reader", "hold", cluster[2].port, "repl", PASSWORD, 199,
-                          log="readers.log", stdin=subprocess.PIPE)
+    readers = world.start(
+        BUILD / "tests/bench/stream_reader",
+        "hold",
+        cluster[2].port,
+        "repl",
+        PASSWORD,
+        199,
+        log="readers.log",
+        stdin=subprocess.PIPE,
+    )
     wait_until(lambda: "held" in readers.output, 120)
-    text = scene(browser, "200-replicas", cluster[1], r"\|Protected\|", "Topology: 200 replicas",
-                 "200 of 200 are connected", "Show all 200", absent=r"Problems\|")
+    text = scene(
+        browser,
+        "200-replicas",
+        cluster[1],
+        r"\|Protected\|",
+        "Topology: 200 replicas",
+        "200 of 200 are connected",
+        "Show all 200",
+        absent=r"Problems\|",
+    )
     assert len(re.findall(r"\) replica +connected", text)) == 20

@@ -1,11 +1,25 @@
 """The first line of status says whether clients can write, in every mode."""
+
 import contextlib
 import re
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MYSQL, PASSWORD, SickDisk, SqlError, flavours, holds_for, limit, now,
-                     wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MYSQL,
+    PASSWORD,
+    SickDisk,
+    SqlError,
+    flavours,
+    holds_for,
+    limit,
+    now,
+    wait_for,
+    wait_until,
+)
 from harness.probe import wait_proofs
 
 pytestmark = pytest.mark.background
@@ -21,8 +35,9 @@ class Site:
         places = [network.place() for _ in range(4)] if network else None
         self.world, self.cluster = world, world.cluster(http=True, places=places and places[1:])
         self.sees_sessions, gate = mode == "managed", self.cluster if mode == "managed" else None
-        self.source = source = world.server("source", gate=gate, options=options,
-                                            **({"place": places[0]} if network else {}))
+        self.source = source = world.server(
+            "source", gate=gate, options=options, **({"place": places[0]} if network else {})
+        )
         if sick:
             self.disk = SickDisk(world, source)
             source.restart()
@@ -73,9 +88,12 @@ class Site:
         self.world.note(f"status says {self.writes()} after {now() - began:.1f} s")
         seen = [self.writes()]
         holds_for(lambda: seen.append(self.writes()) or True, steady)
-        changes = [verdict["state"] for i, verdict in enumerate(seen) if not i or verdict["state"] != seen[i - 1]["state"]]
+        changes = [
+            verdict["state"] for i, verdict in enumerate(seen) if not i or verdict["state"] != seen[i - 1]["state"]
+        ]
         assert changes in ([state] for state in states.split()) or changes == states.split(), [
-            (verdict["state"], verdict["cause"]) for verdict in seen]
+            (verdict["state"], verdict["cause"]) for verdict in seen
+        ]
         assert seen[-1]["cause"] in causes, seen
         check = self.cluster.holdfast("status", "--check", check=False)
         assert check.status >= EXIT_STATUS.get(seen[-1]["state"], 0), check.out
@@ -102,6 +120,7 @@ class Site:
 
 # ---- locks
 
+
 @flavours(full=BOTH, soak=ALL)
 @modes
 def test_a_forgotten_global_read_lock(world, mode):
@@ -112,7 +131,8 @@ def test_a_forgotten_global_read_lock(world, mode):
     verdict = site.expect("down", "global_lock")
     is_certain = site.sees_sessions and not site.is_mariadb
     assert (verdict["session"], verdict["account"], verdict["guessed"]) == (
-        (holder, "backup", not is_certain) if site.sees_sessions else (None, None, None))
+        (holder, "backup", not is_certain) if site.sees_sessions else (None, None, None)
+    )
     assert site.problem("writes_down")["command"] == (f"KILL {holder}" if is_certain else "SHOW PROCESSLIST")
     metrics = site.cluster.leader().get("/metrics").text
     assert int(re.search(r"\nholdfast_writes_down_seconds (\d+)", metrics)[1]) > 0
@@ -144,7 +164,7 @@ def test_a_read_lock_that_waits_for_a_long_query(world, mode):
     holder = int(backup.value("SELECT CONNECTION_ID()"))
     query = "SELECT SLEEP(40) FROM hf_load.commits LIMIT 1"
     world.background(reader.sql, query)
-    running, = wait_until(lambda: [row["Id"] for row in site.source.rows("SHOW PROCESSLIST") if row["Info"] == query])
+    (running,) = wait_until(lambda: [row["Id"] for row in site.source.rows("SHOW PROCESSLIST") if row["Info"] == query])
     world.background(backup.sql, "FLUSH TABLES WITH READ LOCK; UNLOCK TABLES")
     if site.sees_sessions:
         assert site.expect("down", "global_lock")["session"] == holder
@@ -188,6 +208,7 @@ def test_a_lock_on_one_table_does_not_take_writes_down(world):
 
 # ---- the source's settings
 
+
 @flavours(full=BOTH)
 @modes
 def test_a_client_that_leaks_connections(world, mode):
@@ -226,6 +247,7 @@ def test_a_read_only_source(world, mode):
 
 # ---- slow commits
 
+
 @flavours(full=BOTH)
 @modes
 def test_a_very_slow_disk(world, mode):
@@ -258,7 +280,9 @@ def test_a_large_transaction_that_takes_long_to_arrive(world):
     site.cluster.holdfast("setting", "set", "fastest_leader=off")
     site.source.sql("CREATE TABLE hf_load.large (id INT PRIMARY KEY, filler LONGTEXT)")
     with site.source.connect() as session:
-        session.sql("BEGIN;" + "".join(f"INSERT INTO hf_load.large VALUES ({i}, REPEAT('x', 1000000));" for i in range(50)))
+        session.sql(
+            "BEGIN;" + "".join(f"INSERT INTO hf_load.large VALUES ({i}, REPEAT('x', 1000000));" for i in range(50))
+        )
         leader = site.cluster.leader()
         network.narrow(leader.place, 16)
         committing = world.background(session.sql, "COMMIT")
@@ -297,6 +321,7 @@ def test_a_source_that_is_frozen_and_then_dead(world, mode):
 
 # ---- a release without a majority
 
+
 @flavours(full=BOTH)
 def test_commits_are_not_said_to_wait_after_a_release_without_a_majority(world):
     site = Site(world, "protected")
@@ -314,16 +339,27 @@ def test_commits_are_not_said_to_wait_after_a_release_without_a_majority(world):
 
 # ---- abandoned sessions
 
+
 @flavours(full=MYSQL)
 def test_the_sessions_of_the_nodes_have_a_short_wait_timeout(world):
     site = Site(world, "managed", options=["--performance-schema=ON"])
-    wait_until(lambda: len(site.source.sql(
-        "SELECT PROCESSLIST_ID FROM performance_schema.variables_by_thread "
-        "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
-        "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'")) == 0, 10)
+    wait_until(
+        lambda: (
+            len(
+                site.source.sql(
+                    "SELECT PROCESSLIST_ID FROM performance_schema.variables_by_thread "
+                    "JOIN performance_schema.threads USING (THREAD_ID) WHERE VARIABLE_NAME = 'wait_timeout' "
+                    "AND VARIABLE_VALUE > 60 AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_USER <> 'holdfast_gate'"
+                )
+            )
+            == 0
+        ),
+        10,
+    )
 
 
 # ---- what looks like another state
+
 
 @flavours(full=BOTH)
 def test_writes_that_all_fail_are_no_yes(world):
@@ -336,8 +372,10 @@ def test_writes_that_all_fail_are_no_yes(world):
 @flavours(full=MARIADB)
 def test_procedures_that_commit_in_a_loop_are_no_outage(world):
     site = Site(world, "managed")
-    site.source.sql("CREATE TABLE hf_load.batch (id SERIAL); "
-                    "CREATE PROCEDURE hf_load.fill() LOOP INSERT INTO hf_load.batch VALUES (); END LOOP")
+    site.source.sql(
+        "CREATE TABLE hf_load.batch (id SERIAL); "
+        "CREATE PROCEDURE hf_load.fill() LOOP INSERT INTO hf_load.batch VALUES (); END LOOP"
+    )
     for _ in range(2):
         world.background(site.source.sql, "CALL hf_load.fill()")
     holds_for(lambda: site.writes()["state"] == "yes", 15)

@@ -4,6 +4,7 @@ The seed and the flavour decide everything; even the clock is set. A snapshot fo
 difference between two snapshots is what the model knows of that statement. A statement that breaks a key is
 refused by the server, and is simply not part of the history.
 """
+
 import contextlib
 import itertools
 import random
@@ -124,8 +125,10 @@ class History:
         position = self.site.source.gtids()
         self.send("".join(f"SET {name} = {value}; " for name, value in settings.items()) + "BEGIN")
         yield transaction
-        self.send("COMMIT" + "".join(f"; SET {name} = {1 if name == 'sql_log_bin' else f'@@GLOBAL.{name}'}"
-                                     for name in settings))
+        self.send(
+            "COMMIT"
+            + "".join(f"; SET {name} = {1 if name == 'sql_log_bin' else f'@@GLOBAL.{name}'}" for name in settings)
+        )
         transaction.gtid = self.site.gtids_since(position)
         self.script.append(f"-- that was {transaction.gtid}{', a MISTAKE' * is_mistake}\n")
 
@@ -165,12 +168,17 @@ class History:
         return list(self.snapshot[table].values())
 
     def mistaken(self):
-        return [change for transaction in self.mistakes for change in transaction.changes if change.table in self.tables]
+        return [
+            change for transaction in self.mistakes for change in transaction.changes if change.table in self.tables
+        ]
 
     def victim(self):
         """A table and one of its rows, or None; most often a row of the mistake."""
-        rows = [(change.table, self.snapshot[change.table][change.tag]) for change in self.mistaken()
-                if change.tag in self.snapshot[change.table]]
+        rows = [
+            (change.table, self.snapshot[change.table][change.tag])
+            for change in self.mistaken()
+            if change.tag in self.snapshot[change.table]
+        ]
         if rows and self.rng.random() < 0.7:
             return self.rng.choice(rows)
         table = self.rng.choice(self.tables)
@@ -223,12 +231,17 @@ class History:
     # ---- statements
 
     def write(self, verb, table, *rows, more=""):
-        self.run(f"{verb} INTO {table} ({', '.join(f'`{name}`' for name in rows[0])}) VALUES "
-                 + ",\n  ".join(f"({', '.join(row.values())})" for row in rows) + more)
+        self.run(
+            f"{verb} INTO {table} ({', '.join(f'`{name}`' for name in rows[0])}) VALUES "
+            + ",\n  ".join(f"({', '.join(row.values())})" for row in rows)
+            + more
+        )
 
     def assign(self, table, row, values):
-        self.run(f"UPDATE {table} SET {', '.join(f'`{name}` = {value}' for name, value in values.items())} "
-                 f"WHERE tag = {row['tag']}")
+        self.run(
+            f"UPDATE {table} SET {', '.join(f'`{name}` = {value}' for name, value in values.items())} "
+            f"WHERE tag = {row['tag']}"
+        )
 
     def insert(self, table, count=1):
         self.write("INSERT", table, *(self.new_row(table) for _ in range(count)))
@@ -264,8 +277,9 @@ class History:
         name = self.rng.choice(self.rng.choice(keys or [table.key or ["k0"], *table.uniques]))
         # A replica of MySQL 9.7 cannot apply the cascade of a change from 'k' to 'K'.
         alike = row[name] if table.children and self.site.logs_cascades else self.look_alike(table, name, row[name])
-        self.assign(table, row, {name: alike if alike != row[name] and self.rng.random() < 0.5
-                                 else self.value(table, name)})
+        self.assign(
+            table, row, {name: alike if alike != row[name] and self.rng.random() < 0.5 else self.value(table, name)}
+        )
 
     def shift_keys(self, table, row):
         """Each row takes the value that its neighbour had, so the order of the undo matters."""
@@ -285,6 +299,7 @@ class History:
 
     def replace(self, table, row):
         """The server logs REPLACE as an UPDATE, or as a DELETE and an INSERT. Its counter tells which."""
+
         def deletes():
             return self.session.sql("SHOW SESSION STATUS LIKE 'Handler_delete'")
 
@@ -295,13 +310,22 @@ class History:
         changes, before, count = self.transactions[-1].changes, deletes(), len(self.transactions[-1].changes)
         self.write("REPLACE", table, {**self.new_row(table), **{name: row[name] for name in ["tag", *table.key]}})
         if deletes() != before and not self.script[-1].startswith("--"):
-            changes[count:] = [change for change in changes[count:] if (change.table, change.tag) != (table, row["tag"])]
-            changes += [Change(table, row, None, self.transactions[-1]),
-                        Change(table, None, self.snapshot[table][row["tag"]], self.transactions[-1])]
+            changes[count:] = [
+                change for change in changes[count:] if (change.table, change.tag) != (table, row["tag"])
+            ]
+            changes += [
+                Change(table, row, None, self.transactions[-1]),
+                Change(table, None, self.snapshot[table][row["tag"]], self.transactions[-1]),
+            ]
 
     def upsert(self, table, row):
-        self.write("INSERT", table, {**self.new_row(table), **{name: row[name] for name in table.key}},
-                   self.new_row(table), more=f" ON DUPLICATE KEY UPDATE {self.assignments(table)}")
+        self.write(
+            "INSERT",
+            table,
+            {**self.new_row(table), **{name: row[name] for name in table.key}},
+            self.new_row(table),
+            more=f" ON DUPLICATE KEY UPDATE {self.assignments(table)}",
+        )
 
     def delete_and_insert(self, table, row):
         self.delete_one(table, row)
@@ -312,8 +336,15 @@ class History:
         if other is table:
             return self.update_many(table, row)
         tables, where = f"{table} a, {other} b", self.some_rows(other, "b.") or "WHERE TRUE"
-        self.run(self.rng.choice([f"UPDATE {tables} SET {self.assignments(table, 'a.')}, {self.assignments(other, 'b.')}",
-                                  f"DELETE a, b FROM {tables}"]) + f" {where} AND a.tag = {row['tag']}")
+        self.run(
+            self.rng.choice(
+                [
+                    f"UPDATE {tables} SET {self.assignments(table, 'a.')}, {self.assignments(other, 'b.')}",
+                    f"DELETE a, b FROM {tables}",
+                ]
+            )
+            + f" {where} AND a.tag = {row['tag']}"
+        )
 
     def set_stamp(self, table, row):
         if table.stamp:
@@ -330,9 +361,22 @@ class History:
 
     def make_mistake(self):
         rng = self.rng
-        kinds = [self.update_many] * 7 + [self.delete_many, self.insert_many, self.change_key, self.update_one] * 2 + [
-            self.delete_one, self.insert_family, self.shift_keys, self.swap_keys, self.replace, self.upsert,
-            self.delete_and_insert, self.two_tables, self.set_stamp, self.roll_back_a_part]
+        kinds = (
+            [self.update_many] * 7
+            + [self.delete_many, self.insert_many, self.change_key, self.update_one] * 2
+            + [
+                self.delete_one,
+                self.insert_family,
+                self.shift_keys,
+                self.swap_keys,
+                self.replace,
+                self.upsert,
+                self.delete_and_insert,
+                self.two_tables,
+                self.set_stamp,
+                self.roll_back_a_part,
+            ]
+        )
         if rng.random() < 0.005 and self.rows(self.tables[0]):
             with self.transaction(True, binlog_format="STATEMENT"):
                 self.assign(self.tables[0], self.rows(self.tables[0])[0], {"n": "n + 1"})
@@ -348,11 +392,23 @@ class History:
     def write_later(self):
         rng, (table, row) = self.rng, self.victim()
         if row and rng.random() < 0.15:  # the binlog has no rows of these
-            with self.transaction(**rng.choice([{"sql_log_bin": 0}, {"sql_log_bin": 0}, {"binlog_format": "STATEMENT"}])):
+            with self.transaction(
+                **rng.choice([{"sql_log_bin": 0}, {"sql_log_bin": 0}, {"binlog_format": "STATEMENT"}])
+            ):
                 rng.choice([self.update_one, self.update_one, self.delete_one, self.take_old_key])(table, row)
             return
-        kinds = [self.update_one] * 5 + [self.take_old_key, self.add_child, self.remove_parent, self.repair] * 2 + [
-            self.update_many, self.delete_one, self.insert_many, self.change_key, self.replace, self.delete_and_insert]
+        kinds = (
+            [self.update_one] * 5
+            + [self.take_old_key, self.add_child, self.remove_parent, self.repair] * 2
+            + [
+                self.update_many,
+                self.delete_one,
+                self.insert_many,
+                self.change_key,
+                self.replace,
+                self.delete_and_insert,
+            ]
+        )
         with self.transaction(**self.random_settings(0.05)):
             for _ in range(rng.choice([1, 1, 2])):
                 table, row = self.victim()
@@ -360,25 +416,46 @@ class History:
 
     def take_old_key(self, *_):
         """A new row gets a unique value that a row had before the mistake."""
-        choices = [(change, names) for change in self.mistaken() if change.before
-                   for names in [change.table.key, *change.table.uniques] if change.columns & set(names)]
+        choices = [
+            (change, names)
+            for change in self.mistaken()
+            if change.before
+            for names in [change.table.key, *change.table.uniques]
+            if change.columns & set(names)
+        ]
         if choices:
             change, names = self.rng.choice(choices)
-            self.write("INSERT", change.table, {**self.new_row(change.table), **{
-                name: self.look_alike(change.table, name, change.before[name]) for name in names}})
+            self.write(
+                "INSERT",
+                change.table,
+                {
+                    **self.new_row(change.table),
+                    **{name: self.look_alike(change.table, name, change.before[name]) for name in names},
+                },
+            )
 
     def add_child(self, *_):
-        choices = [(change, link) for change in self.mistaken() if change.after
-                   for link in change.table.children if change.columns & set(link.parent_columns)]
+        choices = [
+            (change, link)
+            for change in self.mistaken()
+            if change.after
+            for link in change.table.children
+            if change.columns & set(link.parent_columns)
+        ]
         if choices:
             change, link = self.rng.choice(choices)
             self.write("INSERT", link.child, {**self.new_row(link.child), **self.reference(link, change.after)})
 
     def remove_parent(self, *_):
-        choices = [(link.parent, parent) for change in self.mistaken() if change.before
-                   for link in change.table.parents if change.columns & set(link.columns)
-                   for parent in self.rows(link.parent)
-                   if link.parent.fold(parent, link.parent_columns) == change.table.fold(change.before, link.columns)]
+        choices = [
+            (link.parent, parent)
+            for change in self.mistaken()
+            if change.before
+            for link in change.table.parents
+            if change.columns & set(link.columns)
+            for parent in self.rows(link.parent)
+            if link.parent.fold(parent, link.parent_columns) == change.table.fold(change.before, link.columns)
+        ]
         if choices:
             self.rng.choice([self.delete_one, self.delete_one, self.change_key])(*self.rng.choice(choices))
 
@@ -396,12 +473,20 @@ class History:
 
     def alter(self):
         rng, table, n = self.rng, self.rng.choice(self.tables), next(self.ticks)
-        harmless = [f"ANALYZE TABLE {table}", f"OPTIMIZE TABLE {table}", f"CREATE INDEX i{n} ON {table} (n, tag)",
-                    f"ALTER TABLE {table} ADD INDEX i{n} (tag)", f"CREATE TABLE {table}_{n} LIKE {table}",
-                    f"CREATE TRIGGER later{n} BEFORE UPDATE ON {table} FOR EACH ROW SET NEW.n = NEW.n + 1000"]
-        harmful = [f"ALTER TABLE {table} ADD COLUMN added{n} INT FIRST", f"TRUNCATE {table}",
-                   f"/* moved */ alter table `{self.database}`.`{table}` MODIFY tag INT NOT NULL AFTER n",
-                   f"RENAME TABLE {table} TO away, away TO {table}"]
+        harmless = [
+            f"ANALYZE TABLE {table}",
+            f"OPTIMIZE TABLE {table}",
+            f"CREATE INDEX i{n} ON {table} (n, tag)",
+            f"ALTER TABLE {table} ADD INDEX i{n} (tag)",
+            f"CREATE TABLE {table}_{n} LIKE {table}",
+            f"CREATE TRIGGER later{n} BEFORE UPDATE ON {table} FOR EACH ROW SET NEW.n = NEW.n + 1000",
+        ]
+        harmful = [
+            f"ALTER TABLE {table} ADD COLUMN added{n} INT FIRST",
+            f"TRUNCATE {table}",
+            f"/* moved */ alter table `{self.database}`.`{table}` MODIFY tag INT NOT NULL AFTER n",
+            f"RENAME TABLE {table} TO away, away TO {table}",
+        ]
         text = rng.choice(harmless * 3 + harmful)
         if "MODIFY" in text and table.generated:  # some servers cannot move a column of an expression
             text = harmful[0]

@@ -7,6 +7,7 @@
 
 Where the page allows two answers, the model takes the one that the command gave, and holds it to the consequences.
 """
+
 from dataclasses import dataclass, field
 
 CASCADING = ("CASCADE", "SET NULL")
@@ -26,8 +27,11 @@ class Change:
 
     @property
     def columns(self):
-        return {name for name in self.table.columns
-                if not (self.before and self.after) or self.before[name] != self.after[name]}
+        return {
+            name
+            for name in self.table.columns
+            if not (self.before and self.after) or self.before[name] != self.after[name]
+        }
 
 
 @dataclass(eq=False)
@@ -42,6 +46,7 @@ class Transaction:
 @dataclass(eq=False)
 class Row:
     """One row of the mistake. `old` and `new` have the columns that the mistake changed, or are None without a row."""
+
     table: object
     first: dict  # the whole row before the mistake's first change
     last: dict = None  # and after its last one
@@ -66,9 +71,13 @@ class Row:
 
 
 def starts_cascade(table, before, after):
-    return any(link.on_delete in CASCADING if not after else
-               link.on_update in CASCADING and any(before[name] != after[name] for name in link.parent_columns)
-               for link in table.children if before)
+    return any(
+        link.on_delete in CASCADING
+        if not after
+        else link.on_update in CASCADING and any(before[name] != after[name] for name in link.parent_columns)
+        for link in table.children
+        if before
+    )
 
 
 class Prediction:
@@ -78,10 +87,16 @@ class Prediction:
         self.snapshot = history.snapshot
         first = next(n for n, transaction in enumerate(history.transactions) if transaction.is_mistake)
         self.since = history.transactions[first:]
-        self.changes = [change for transaction in self.since if transaction.is_mistake
-                        for change in transaction.changes if not tables or change.table in tables]
-        self.later = [change for transaction in self.since if not transaction.is_mistake
-                      for change in transaction.changes]
+        self.changes = [
+            change
+            for transaction in self.since
+            if transaction.is_mistake
+            for change in transaction.changes
+            if not tables or change.table in tables
+        ]
+        self.later = [
+            change for transaction in self.since if not transaction.is_mistake for change in transaction.changes
+        ]
         self.tables = {change.table for change in self.changes}
         self.must_refuse, self.may_refuse = set(), set()
         self.find_refusals()
@@ -111,17 +126,29 @@ class Prediction:
             table, settings, columns = change.table, change.transaction.settings, change.columns
             self.refuse("no_key", not table.key)
             self.refuse("ddl", any(transaction.altered is table for transaction in self.since))
-            self.refuse("cascade", starts_cascade(table, change.before, change.after)
-                        and not self.history.site.logs_cascades)
+            self.refuse(
+                "cascade", starts_cascade(table, change.before, change.after) and not self.history.site.logs_cascades
+            )
             # An image lacks at least the old values of these columns. What else it lacks depends on the statement.
-            lacking = {"MINIMAL": set(table.columns) - set(table.key),
-                       "NOBLOB": {name for name, column in table.columns.items() if column.type.is_blob},
-                       "FULL": set()}[settings.get("binlog_row_image", "FULL")]
+            lacking = {
+                "MINIMAL": set(table.columns) - set(table.key),
+                "NOBLOB": {name for name, column in table.columns.items() if column.type.is_blob},
+                "FULL": set(),
+            }[settings.get("binlog_row_image", "FULL")]
             is_minimal = settings.get("binlog_row_image") == "MINIMAL"  # with NOBLOB, a REPLACE still logs them
-            self.refuse("row_image", is_minimal and change.before and table.key and lacking & columns - self.ignored,
-                        may=lacking)
-            self.refuse("partial_json", False, may="binlog_row_value_options" in settings and change.before
-                        and change.after and any(column.type.sql == "JSON" for column in table.columns.values()))
+            self.refuse(
+                "row_image",
+                is_minimal and change.before and table.key and lacking & columns - self.ignored,
+                may=lacking,
+            )
+            self.refuse(
+                "partial_json",
+                False,
+                may="binlog_row_value_options" in settings
+                and change.before
+                and change.after
+                and any(column.type.sql == "JSON" for column in table.columns.values()),
+            )
         for transaction in self.since:
             if transaction.is_mistake:
                 self.refuse("statement_format", transaction.settings.get("binlog_format") == "STATEMENT")
@@ -130,15 +157,23 @@ class Prediction:
 
     def sql_refusal(self):
         """Returns whether --sql must be refused, and whether it may be."""
-        def unfit(table):
-            return table.has_triggers or table.generated and any(
-                column.type.sql.startswith("TIMESTAMP") for column in table.columns.values())
 
-        must = any(unfit(row.table) or starts_cascade(row.table, row.present, row.restored)
-                   for row in self.having("restore"))
-        may = any(unfit(change.table) or starts_cascade(change.table, change.after, change.before)
-                  or any("/*" in value for row in (change.before, change.after) if row for value in row.values())
-                  for change in self.changes)
+        def unfit(table):
+            return (
+                table.has_triggers
+                or table.generated
+                and any(column.type.sql.startswith("TIMESTAMP") for column in table.columns.values())
+            )
+
+        must = any(
+            unfit(row.table) or starts_cascade(row.table, row.present, row.restored) for row in self.having("restore")
+        )
+        may = any(
+            unfit(change.table)
+            or starts_cascade(change.table, change.after, change.before)
+            or any("/*" in value for row in (change.before, change.after) if row for value in row.values())
+            for change in self.changes
+        )
         return must, must or may
 
     # ---- step 1
@@ -147,8 +182,11 @@ class Prediction:
         rows, living, deleted = [], {}, {}
         for change in self.changes:
             table, before, after = change.table, change.before, change.after
-            row = living.pop((table, change.tag), None) if before else \
-                deleted.pop((table, *(after[name] for name in table.key)), None)
+            row = (
+                living.pop((table, change.tag), None)
+                if before
+                else deleted.pop((table, *(after[name] for name in table.key)), None)
+            )
             if not row:
                 row = Row(table, before, old={} if before else None, new={})
                 rows.append(row)
@@ -174,8 +212,14 @@ class Prediction:
         return all(present[name] == values[name] for name in self.compared(table, values))
 
     def at_key(self, table, row):
-        return next((other for other in self.snapshot[table].values()
-                     if table.fold(other, table.key) == table.fold(row, table.key)), None)
+        return next(
+            (
+                other
+                for other in self.snapshot[table].values()
+                if table.fold(other, table.key) == table.fold(row, table.key)
+            ),
+            None,
+        )
 
     def causes(self, table, tags, columns):
         """The later transactions that changed these columns of these rows. None if the binlog cannot tell."""
@@ -183,10 +227,14 @@ class Prediction:
         for change in self.later:
             if change.table is table and change.tag in tags and change.columns & set(columns):
                 causes.add(change.transaction.gtid)
-                by_cascade = table.parents and any(starts_cascade(other.table, other.before, other.after)
-                                                   for other in change.transaction.changes)
-                if change.transaction.settings.get("binlog_format") == "STATEMENT" or by_cascade \
-                        or change.transaction.altered:
+                by_cascade = table.parents and any(
+                    starts_cascade(other.table, other.before, other.after) for other in change.transaction.changes
+                )
+                if (
+                    change.transaction.settings.get("binlog_format") == "STATEMENT"
+                    or by_cascade
+                    or change.transaction.altered
+                ):
                     causes.add(None)
         return causes
 
@@ -197,9 +245,15 @@ class Prediction:
 
     def is_reported(self, row):
         """Several rows may have had the same key. A report is first of all about the row that had it in the end."""
+
         def rivals(key):
-            return sum(other is not row and other.table is row.table and other.keys[0] == key
-                       and not (row.last and key == row.keys[0]) for other in self.rows)
+            return sum(
+                other is not row
+                and other.table is row.table
+                and other.keys[0] == key
+                and not (row.last and key == row.keys[0])
+                for other in self.rows
+            )
 
         return any(self.reported.count((row.table, key)) > rivals(key) for key in row.keys)
 
@@ -215,8 +269,11 @@ class Prediction:
 
         if old is None and not present:
             row.verdict = "done"
-            if stranger and self.is_reported(row) and not any(
-                    other.first and other.first["tag"] == stranger["tag"] for other in self.rows):
+            if (
+                stranger
+                and self.is_reported(row)
+                and not any(other.first and other.first["tag"] == stranger["tag"] for other in self.rows)
+            ):
                 self.conflict(row, "changed duplicate", anything)  # is the row with that key the same row?
             if row.last and self.has_moved(row) and self.is_reported(row) and None in anything:
                 self.conflict(row, "moved", anything)  # the binlog shows the move, but not the DELETE after it
@@ -247,8 +304,9 @@ class Prediction:
                 row.verdict = "restore"  # is 'K1' another key than 'k1'?
         elif row.disturbed or not self.holds(table, present, new):
             self.conflict(row, "changed", self.causes(table, tags, self.compared(table, new)))
-        elif self.is_reported(row) and any(change.table is table and change.tag in tags and not change.after
-                                           for change in self.later):
+        elif self.is_reported(row) and any(
+            change.table is table and change.tag in tags and not change.after for change in self.later
+        ):
             self.conflict(row, "deleted", anything)  # a REPLACE has made a new row of it since
 
         # Undone one by one, the newest first, the transactions would meet the other one's change.
@@ -258,8 +316,14 @@ class Prediction:
             row.restored = self.restore(row)
 
     def has_moved(self, row):
-        return any(change.table is row.table and change.tag == row.last["tag"] and change.before and change.after
-                   and change.columns & set(row.table.key) for change in self.later)
+        return any(
+            change.table is row.table
+            and change.tag == row.last["tag"]
+            and change.before
+            and change.after
+            and change.columns & set(row.table.key)
+            for change in self.later
+        )
 
     def restore(self, row):
         if not row.present:
@@ -276,17 +340,24 @@ class Prediction:
         """The tables after the undo with --skip-conflicts, as lists of (values, the Row if it was restored)."""
         rows = self.having("restore")
         gone = {(row.table, row.present["tag"]) for row in rows if row.present}
-        return {table: [(values, None) for tag, values in content.items() if (table, tag) not in gone]
-                + [(row.restored, row) for row in rows if row.table is table and row.restored]
-                for table, content in self.snapshot.items()}
+        return {
+            table: [(values, None) for tag, values in content.items() if (table, tag) not in gone]
+            + [(row.restored, row) for row in rows if row.table is table and row.restored]
+            for table, content in self.snapshot.items()
+        }
 
     def find_broken_keys(self):
         result = self.result()
         found = [(row, *broken) for row in self.having("restore") for broken in self.broken_keys(row, result)]
         # An undo may lead a row back through each state that it had during the mistake, and be stopped in one.
-        found += [(row, reason, causes | {None}) for row in self.having("restore") if self.is_reported(row)
-                  for change in row.changes[:-1] if change.after
-                  for reason, causes in self.broken_keys(row, result, change.after)]
+        found += [
+            (row, reason, causes | {None})
+            for row in self.having("restore")
+            if self.is_reported(row)
+            for change in row.changes[:-1]
+            if change.after
+            for reason, causes in self.broken_keys(row, result, change.after)
+        ]
         for row, reason, causes in found:
             self.conflict(row, reason, causes)
         return found
@@ -314,29 +385,45 @@ class Prediction:
 
         for names in [table.key, *table.uniques]:
             entry = restored and differs(present, restored, names) and table.fold(restored, names)
-            tags = {values["tag"] for values, other in result[table]
-                    if entry and other is not row and values is not present and table.fold(values, names) == entry}
+            tags = {
+                values["tag"]
+                for values, other in result[table]
+                if entry and other is not row and values is not present and table.fold(values, names) == entry
+            }
             if tags:
                 own = self.causes(table, {present["tag"]}, names) if present else set()
                 yield "duplicate", self.blame(table, tags, names) | own
         for link in table.parents:
             entry = restored and differs(present, restored, link.columns) and table.fold(restored, link.columns)
             # A row in conflict that has these values only through the mistake is another parent.
-            wrong = {other.last["tag"] for other in self.conflicts if other.table is link.parent and other.last
-                     and differs(other.first, other.last, link.parent_columns)}
+            wrong = {
+                other.last["tag"]
+                for other in self.conflicts
+                if other.table is link.parent and other.last and differs(other.first, other.last, link.parent_columns)
+            }
             parents = [values for values, _ in result[link.parent] if values["tag"] not in wrong]
             parents += [restored] * (link.parent is table)
             if entry and not any(link.parent.fold(values, link.parent_columns) == entry for values in parents):
-                tags = {change.tag for transaction in self.since for change in transaction.changes
-                        if change.table is link.parent and change.before
-                        and link.parent.fold(change.before, link.parent_columns) == entry}
+                tags = {
+                    change.tag
+                    for transaction in self.since
+                    for change in transaction.changes
+                    if change.table is link.parent
+                    and change.before
+                    and link.parent.fold(change.before, link.parent_columns) == entry
+                }
                 yield "no_parent", self.blame(link.parent, tags, link.parent_columns)
         for link in table.children:
-            entry = present and differs(present, restored, link.parent_columns) \
-                and table.fold(present, link.parent_columns)
-            tags = {values["tag"] for values, other in result[link.child]
-                    if entry and link.child.fold(values, link.columns) == entry
-                    and not (link.child is table and values["tag"] == present["tag"] and not restored)
-                    and not (other and differs(other.present, values, link.columns))}
+            entry = (
+                present and differs(present, restored, link.parent_columns) and table.fold(present, link.parent_columns)
+            )
+            tags = {
+                values["tag"]
+                for values, other in result[link.child]
+                if entry
+                and link.child.fold(values, link.columns) == entry
+                and not (link.child is table and values["tag"] == present["tag"] and not restored)
+                and not (other and differs(other.present, values, link.columns))
+            }
             if tags:
                 yield "has_children", self.blame(link.child, tags, link.columns)

@@ -1,4 +1,5 @@
 """The least that an undo needs: a source, and one node that follows it without semi-sync."""
+
 import json
 
 from harness import MYSQL_9_7, wait_for
@@ -54,8 +55,9 @@ class Site:
 
     def run_script(self, script, **options):
         """Runs the output of --sql as docs/recovery.md#undo-a-transaction says, with the server's own client."""
-        return self.world.run(self.source.bin / "mysql", "--no-defaults", "-u", "root", "-S", self.source.socket,
-                              input=script, **options)
+        return self.world.run(
+            self.source.bin / "mysql", "--no-defaults", "-u", "root", "-S", self.source.socket, input=script, **options
+        )
 
     def change_source(self):
         """The replica and the source change places, as in docs/failover.md#fail-over-with-your-own-tools."""
@@ -64,8 +66,9 @@ class Site:
         new.sql("STOP REPLICA; RESET REPLICA ALL")
         self.cluster.holdfast("source", "stop")
         self.cluster.follow(new)
-        wait_for(lambda: [self.cluster.variable(name) for name in ("source", "source_phase")],
-                 [new.address, "streaming"])
+        wait_for(
+            lambda: [self.cluster.variable(name) for name in ("source", "source_phase")], [new.address, "streaming"]
+        )
         if self.is_mariadb:
             old.sql("SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos")
         old.replicate_from(self.node, tls=False)

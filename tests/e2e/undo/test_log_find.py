@@ -1,4 +1,5 @@
 """`holdfast log find` and `log events`: every transaction is found, once, or the command says why not."""
+
 import json
 import re
 import shlex
@@ -8,8 +9,20 @@ import time
 
 import pytest
 
-from harness import (ALL, BOTH, MANAGEABLE, MARIADB, MYSQL, MYSQL_5_7, MYSQL_8_4, PASSWORD, Topology, flavours,
-                     wait_for, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MANAGEABLE,
+    MARIADB,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_4,
+    PASSWORD,
+    Topology,
+    flavours,
+    wait_for,
+    wait_until,
+)
 
 SHOP = """CREATE DATABASE shop; USE shop;
     CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), note LONGTEXT);
@@ -20,8 +33,10 @@ def numbers(count):
     """A table with the column n, from 0 on. `count` is a power of ten."""
     digit = "(" + " UNION ALL ".join(f"SELECT {n} d" for n in range(10)) + ")"
     places = range(len(str(count)) - 1)
-    return (f"(SELECT {'+'.join(f'd{p}.d*{10 ** p}' for p in places)} n "
-            f"FROM {','.join(f'{digit} d{p}' for p in places)}) numbers")
+    return (
+        f"(SELECT {'+'.join(f'd{p}.d*{10**p}' for p in places)} n "
+        f"FROM {','.join(f'{digit} d{p}' for p in places)}) numbers"
+    )
 
 
 def find(node, *words):
@@ -78,21 +93,35 @@ def test_each_filter_finds_its_transactions(world):
     orders = find(cluster, "--table", "shop.orders")
     assert counts(orders) == [(0, 0, 0), (1000, 0, 0), (2, 3, 0), (0, 1000, 0), (0, 0, None)]
     assert [txn["kinds"] for txn in orders] == [["ddl"], ["insert"], ["insert", "update"], ["update"], ["delete"]]
-    assert orders[2]["tables"] == [{"table": "shop.items", "inserted": 2, "updated": 0, "deleted": 0},
-                                   {"table": "shop.orders", "inserted": 0, "updated": 3, "deleted": 0}]
+    assert orders[2]["tables"] == [
+        {"table": "shop.items", "inserted": 2, "updated": 0, "deleted": 0},
+        {"table": "shop.orders", "inserted": 0, "updated": 3, "deleted": 0},
+    ]
     assert orders[2]["statement"].startswith("UPDATE orders")
     assert find(cluster, "--table", "nothing,s*.ord?rs", "--since", "2h") == orders
     assert gtids(find(cluster, "--table", "orders", "--min-rows", 4)) == gtids([orders[1], *orders[3:]])
     assert gtids(find(cluster, "--table", "orders", "--kind", "insert")) == gtids(orders[1:2])
     assert gtids(find(cluster, "--text", "SET STATUS")) == gtids(orders[2:4])
-    assert [txn["xa"] for txn in find(cluster, "--table", "items", "--kind", "insert,delete")] == [None, "prepare", None]
+    assert [txn["xa"] for txn in find(cluster, "--table", "items", "--kind", "insert,delete")] == [
+        None,
+        "prepare",
+        None,
+    ]
     assert [txn["xa"] for txn in find(cluster, "--text", "XA COMMIT")] == ["commit"]
 
     text = cluster.holdfast("log", "find", "--table", "orders", "--kind", "update", "--min-rows", 1000)
     assert [re.split("  +", line) for line in text.out.splitlines()] == [
         ["TIME (UTC)", "GTID", "TABLES", "INSERTED", "UPDATED", "DELETED", "STATEMENT"],
-        [orders[3]["time"][:-1].replace("T", " "), orders[3]["gtid"], "shop.orders", "0", "1000", "0",
-         "UPDATE orders SET status='x'"]]
+        [
+            orders[3]["time"][:-1].replace("T", " "),
+            orders[3]["gtid"],
+            "shop.orders",
+            "0",
+            "1000",
+            "0",
+            "UPDATE orders SET status='x'",
+        ],
+    ]
     assert not text.err
     nothing = cluster.holdfast("log", "find", "--table", "shop.nothing")
     assert not nothing.out and re.search(r"nothing found in \d+ transactions from .* to .* UTC", nothing.err)
@@ -101,8 +130,20 @@ def test_each_filter_finds_its_transactions(world):
     node = cluster.any()
     for role in ("monitor", "replica", "admin"):
         cluster.add_user(role + "1", role)
-        result = world.run(node.command()[0], "-h", node.address, "-u", role + "1", "log", "find", "--format", "json",
-                           env={"HOLDFAST_PASSWORD": PASSWORD}, check=False, quiet=True)
+        result = world.run(
+            node.command()[0],
+            "-h",
+            node.address,
+            "-u",
+            role + "1",
+            "log",
+            "find",
+            "--format",
+            "json",
+            env={"HOLDFAST_PASSWORD": PASSWORD},
+            check=False,
+            quiet=True,
+        )
         last = json.loads(result.out.splitlines()[-1])
         assert (result.status, last.get("error", {}).get("number")) == ((1, 1227) if role == "monitor" else (0, None))
     assert cluster.refused("usage", "log", "find", "--since", "yesterday").status == 2
@@ -128,15 +169,22 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
     source = world.protected_source(cluster)
 
     def advice():
-        return {check["name"]: check["statement"] for check in cluster.json("check", "--source", check=False)
-                if check["state"] == "advice"}
+        return {
+            check["name"]: check["statement"]
+            for check in cluster.json("check", "--source", check=False)
+            if check["state"] == "advice"
+        }
 
     for statement in advice().values():
         source.sql(statement)
     assert not advice()
 
-    limits = {"binlog_row_image": "binlog_row_image = MINIMAL", "statements_logged":
-              "binlog_annotate_row_events = OFF" if source.is_mariadb else "binlog_rows_query_log_events = OFF"}
+    limits = {
+        "binlog_row_image": "binlog_row_image = MINIMAL",
+        "statements_logged": "binlog_annotate_row_events = OFF"
+        if source.is_mariadb
+        else "binlog_rows_query_log_events = OFF",
+    }
     if source.flavour != MYSQL_5_7:
         limits["binlog_row_metadata"] = "binlog_row_metadata = MINIMAL"
     if not source.has_old_words:
@@ -144,8 +192,9 @@ def test_source_check_advises_on_undo_and_raises_no_problem(world):
     source.sql("".join(f"SET GLOBAL {setting};" for setting in limits.values()))
     assert advice().keys() == limits.keys()
     cluster.wait_protected()
-    assert not [problem for problem in cluster.json("status")["problems"]
-                if any(name in problem["subject"] for name in limits)]
+    assert not [
+        problem for problem in cluster.json("status")["problems"] if any(name in problem["subject"] for name in limits)
+    ]
     for statement in advice().values():
         source.sql(statement)
     assert not advice()
@@ -161,8 +210,12 @@ def test_each_transaction_comes_once_although_eras_overlap(world):
     def commit_some():
         for _ in range(2):
             starts.append((next_second(), 40 * len(starts)))
-            site.source.sql(f"USE shop; {log_statements(site.source)}" + "".join(
-                f"INSERT INTO orders VALUES ({starts[-1][1] + n}, 'new', REPEAT('x', 9000));" for n in range(40)))
+            site.source.sql(
+                f"USE shop; {log_statements(site.source)}"
+                + "".join(
+                    f"INSERT INTO orders VALUES ({starts[-1][1] + n}, 'new', REPEAT('x', 9000));" for n in range(40)
+                )
+            )
             site.source.sql("FLUSH BINARY LOGS")
         for replica in (site.heir, site.third):
             replica.catch_up(site.source)
@@ -198,7 +251,7 @@ def test_each_transaction_comes_once_although_eras_overlap(world):
     assert listed == site.cluster.json("log", "events", "--since", starts[0][0], "--limit", 100000)
 
     for txn in inserts[::13]:
-        start, = site.cluster.any().rows(f"SHOW BINLOG START OF '{txn['gtid']}'")
+        (start,) = site.cluster.any().rows(f"SHOW BINLOG START OF '{txn['gtid']}'")
         assert (start["Era"], start["Log_name"]) == (txn["era"], txn["file"])
         assert 0 <= txn["position"] - start["Pos"] < 80000
 
@@ -243,8 +296,20 @@ def test_a_purged_beginning_is_said(world):
 
 def begin_search(world, nodes, *words):
     """The search stands still as soon as its pipe is full."""
-    search = world.start(nodes[0].command()[0], "-h", ",".join(node.address for node in nodes), "-u", "repl", "log",
-                         "find", "--table", "orders", *words, log=subprocess.PIPE, env={"HOLDFAST_PASSWORD": PASSWORD})
+    search = world.start(
+        nodes[0].command()[0],
+        "-h",
+        ",".join(node.address for node in nodes),
+        "-u",
+        "repl",
+        "log",
+        "find",
+        "--table",
+        "orders",
+        *words,
+        log=subprocess.PIPE,
+        env={"HOLDFAST_PASSWORD": PASSWORD},
+    )
     return search, search.popen.stdout.readline()
 
 
@@ -256,10 +321,14 @@ def end_search(search, first_line):
 def test_a_search_goes_on_through_another_node_or_says_that_it_is_incomplete(world):
     cluster, source = shop(world, 3)
     # Lines that fill the pipe. What the node has sent by then ends inside one of the large transactions.
-    source.sql(f"USE shop; {log_statements(source)}" + "".join(
-        f"INSERT INTO orders VALUES (-{n}, '', '{'x' * 300}');" for n in range(1, 700)))
-    source.sql(f"INSERT INTO shop.orders SELECT n, '', REPEAT('x', 5000) FROM {numbers(10000)}; FLUSH BINARY LOGS;"
-               "DELETE FROM shop.orders")
+    source.sql(
+        f"USE shop; {log_statements(source)}"
+        + "".join(f"INSERT INTO orders VALUES (-{n}, '', '{'x' * 300}');" for n in range(1, 700))
+    )
+    source.sql(
+        f"INSERT INTO shop.orders SELECT n, '', REPEAT('x', 5000) FROM {numbers(10000)}; FLUSH BINARY LOGS;"
+        "DELETE FROM shop.orders"
+    )
     expected = find(cluster, "--table", "orders")
     assert counts(expected[-2:]) == [(10000, 0, 0), (0, 0, 10699)]
 
@@ -294,7 +363,7 @@ def test_a_search_goes_on_through_another_node_or_says_that_it_is_incomplete(wor
 def test_transactions_without_gtids_are_named_by_their_place(world):
     cluster, source = shop(world, options=["--gtid-mode=OFF"])
     since = next_second()
-    place, = source.rows("SHOW BINARY LOG STATUS" if source.flavour == MYSQL_8_4 else "SHOW MASTER STATUS")
+    (place,) = source.rows("SHOW BINARY LOG STATUS" if source.flavour == MYSQL_8_4 else "SHOW MASTER STATUS")
     source.sql("INSERT INTO shop.items VALUES (1, 1), (2, 2)")
     found = find(cluster, "--since", since)
     assert gtids(found) == [f"1/{place['File']}:{place['Position']}"] and counts(found) == [(2, 0, 0)]
@@ -310,16 +379,26 @@ def test_compressed_and_very_large_events(world):
     since = next_second()
     if source.is_mariadb:
         source.sql("SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10")
-    source.sql(("" if source.is_mariadb else "SET binlog_transaction_compression = ON;") + f"""USE shop;
+    source.sql(
+        ("" if source.is_mariadb else "SET binlog_transaction_compression = ON;")
+        + f"""USE shop;
         INSERT INTO orders SELECT n, '', REPEAT('x', 20000) FROM {numbers(10000)};
-        ALTER TABLE items ADD COLUMN a_name_that_makes_the_statement_long INT""")
-    assert [event for event in cluster.json("log", "events", "--since", since)
-            if re.search("payload|Write_rows_compressed", event["type"])]
+        ALTER TABLE items ADD COLUMN a_name_that_makes_the_statement_long INT"""
+    )
+    assert [
+        event
+        for event in cluster.json("log", "events", "--since", since)
+        if re.search("payload|Write_rows_compressed", event["type"])
+    ]
     assert len(find(cluster, "--table", "items", "--text", "makes_the_statement_long")) == 1
 
-    result = world.run(sys.executable, "-c", "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True);"
-                       "print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)",
-                       *cluster.any().command("log", "find", "--since", since, "--min-rows", 2, "--format", "json"))
+    result = world.run(
+        sys.executable,
+        "-c",
+        "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True);"
+        "print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)",
+        *cluster.any().command("log", "find", "--since", since, "--min-rows", 2, "--format", "json"),
+    )
     line, kilobytes = result.out.splitlines()
     assert counts([json.loads(line)]) == [(10000, 0, 0)] and int(kilobytes) < 100000  # the rows have 200 MB
 
@@ -328,8 +407,10 @@ def test_compressed_and_very_large_events(world):
 def test_a_truncate_is_found_by_its_size_and_in_any_case(world):
     cluster, source = shop(world, options=["--lower-case-table-names=1"])
     source.sql("ALTER TABLE shop.items ADD x INT; TRUNCATE SHOP.Items")
-    wait_for(lambda: [txn["statement"] for txn in find(cluster[1], "--table", "shop.items", "--min-rows", "1000")],
-             ["TRUNCATE SHOP.Items"])
+    wait_for(
+        lambda: [txn["statement"] for txn in find(cluster[1], "--table", "shop.items", "--min-rows", "1000")],
+        ["TRUNCATE SHOP.Items"],
+    )
 
 
 @flavours(full=MARIADB)

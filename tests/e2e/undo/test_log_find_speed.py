@@ -1,4 +1,5 @@
 """How fast `holdfast log find` is. Run these on a quiet machine, with an optimized build and -s."""
+
 import resource
 import subprocess
 import time
@@ -15,13 +16,19 @@ def follow_to_the_end(world, source):
     source.add_user("follower")
     cluster.follow(source, "start=oldest")
     last = source.binlogs()[-1]
-    wait_until(lambda: [(file.name, file.stat().st_size) for file in cluster[1].binlogs()[-1:]]
-               == [(last.name, last.stat().st_size)], 1500)
+    wait_until(
+        lambda: (
+            [(file.name, file.stat().st_size) for file in cluster[1].binlogs()[-1:]]
+            == [(last.name, last.stat().st_size)]
+        ),
+        1500,
+    )
     return cluster[1]
 
 
 def measure(world, *argv, **options):
     """Returns the seconds that a command takes, and those that it spends on a processor."""
+
     def used():
         return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
 
@@ -47,8 +54,10 @@ def test_a_search_of_a_gigabyte_is_ten_times_as_fast_as_mysqlbinlog(world):
         CREATE TABLE visits (id INT PRIMARY KEY, page VARCHAR(100), n INT); INSERT INTO visits VALUES (1, '/', 0);
         INSERT INTO orders VALUES (0, 7, 'new', 12.5, 1.25, NOW(), REPEAT('street ', 8), REPEAT('note ', 10))""")
     for power in range(15):
-        source.sql(f"INSERT INTO shop.orders SELECT id + {2 ** power}, id, status, total + id, weight * id, created, "
-                   "address, note FROM shop.orders")
+        source.sql(
+            f"INSERT INTO shop.orders SELECT id + {2**power}, id, status, total + id, weight * id, created, "
+            "address, note FROM shop.orders"
+        )
     source.sql("""CREATE PROCEDURE shop.work() BEGIN DECLARE i INT DEFAULT 0; WHILE i < 7000 DO
             START TRANSACTION; UPDATE orders SET total = total + 1 WHERE id = i;
             IF i % 3 = 0 THEN UPDATE visits SET n = n + 1; END IF;
@@ -61,17 +70,27 @@ def test_a_search_of_a_gigabyte_is_ten_times_as_fast_as_mysqlbinlog(world):
     node = follow_to_the_end(world, source)
     source.kill()
 
-    theirs = measure(world, source.bin / "mysqlbinlog", "--no-defaults", "-v", *node.binlogs(), stdout=subprocess.DEVNULL)
+    theirs = measure(
+        world, source.bin / "mysqlbinlog", "--no-defaults", "-v", *node.binlogs(), stdout=subprocess.DEVNULL
+    )
     runs = []
     for _ in range(3):
         with open(world.dir / "found", "w") as found:
             before = seconds_used(node.process)
-            runs.append((*measure(world, *node.command("log", "find", "--table", "shop.orders", "--min-rows", 32768),
-                                  stdout=found), seconds_used(node.process) - before))
+            runs.append(
+                (
+                    *measure(
+                        world, *node.command("log", "find", "--table", "shop.orders", "--min-rows", 32768), stdout=found
+                    ),
+                    seconds_used(node.process) - before,
+                )
+            )
         assert len((world.dir / "found").read_text().splitlines()) == 1 + mistakes
     ours = sorted(runs)[1]
-    world.note(f"mysqlbinlog -v: {theirs[0]:.2f} s ({theirs[1]:.2f} s of CPU); log find: {ours[0]:.2f} s "
-               f"({ours[1]:.2f} s of CPU, and {ours[2]:.2f} s on the node); {theirs[0] / ours[0]:.1f} times as fast")
+    world.note(
+        f"mysqlbinlog -v: {theirs[0]:.2f} s ({theirs[1]:.2f} s of CPU); log find: {ours[0]:.2f} s "
+        f"({ours[1]:.2f} s of CPU, and {ours[2]:.2f} s on the node); {theirs[0] / ours[0]:.1f} times as fast"
+    )
     assert ours[0] <= limit(theirs[0] / 10)
 
 

@@ -1,4 +1,5 @@
 """`holdfast undo`, case by case, as docs/recovery.md#undo-a-transaction describes it. test_undo_histories.py has the random cases."""
+
 import contextlib
 import json
 import os
@@ -12,8 +13,26 @@ from pathlib import Path
 
 import pytest
 
-from harness import (ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_5_7, MYSQL_8_0, MYSQL_8_4, MYSQL_9_7, NEWEST,
-                     PASSWORD, SqlError, flavours, limit, need_program, now, printed, wait_until)
+from harness import (
+    ALL,
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_5_7,
+    MYSQL_8_0,
+    MYSQL_8_4,
+    MYSQL_9_7,
+    NEWEST,
+    PASSWORD,
+    SqlError,
+    flavours,
+    limit,
+    need_program,
+    now,
+    printed,
+    wait_until,
+)
 from undo.site import Site
 
 APPLY = ["--apply", "--yes"]
@@ -28,9 +47,11 @@ class Shop(Site):
 
     def create(self, orders):
         self.source.sql("CREATE DATABASE shop")
-        self.sql("CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), a INT, b INT, code INT, "
-                 "UNIQUE KEY by_code (code)); INSERT INTO orders VALUES "
-                 + ",".join(f"({n}, 'new', 1, 2, {n})" for n in range(1, orders + 1)))
+        self.sql(
+            "CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), a INT, b INT, code INT, "
+            "UNIQUE KEY by_code (code)); INSERT INTO orders VALUES "
+            + ",".join(f"({n}, 'new', 1, 2, {n})" for n in range(1, orders + 1))
+        )
 
     def sql(self, text):
         return self.source.sql(f"USE shop; {text}")
@@ -43,8 +64,10 @@ class Shop(Site):
 
     def add_items(self, rule=""):
         """Order 1 has an item."""
-        self.sql("CREATE TABLE items (id INT PRIMARY KEY, order_id INT, CONSTRAINT of_order FOREIGN KEY (order_id) "
-                 f"REFERENCES orders (id) {rule}); INSERT INTO items VALUES (1, 1)")
+        self.sql(
+            "CREATE TABLE items (id INT PRIMARY KEY, order_id INT, CONSTRAINT of_order FOREIGN KEY (order_id) "
+            f"REFERENCES orders (id) {rule}); INSERT INTO items VALUES (1, 1)"
+        )
 
     def state(self):
         return self.source.content(), self.source.gtids()
@@ -98,10 +121,14 @@ class SharedShop(Shop):
 
     def surroundings(self):
         """Returns what a test may have changed outside of the database."""
-        questions = ["SHOW DATABASES", "XA RECOVER", "SHOW REPLICA STATUS",
-                     "SHOW GLOBAL VARIABLES WHERE Variable_name NOT LIKE '%gtid%'",
-                     "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()",
-                     *(f"SELECT * FROM information_schema.{of}_PRIVILEGES" for of in ("USER", "SCHEMA", "TABLE"))]
+        questions = [
+            "SHOW DATABASES",
+            "XA RECOVER",
+            "SHOW REPLICA STATUS",
+            "SHOW GLOBAL VARIABLES WHERE Variable_name NOT LIKE '%gtid%'",
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()",
+            *(f"SELECT * FROM information_schema.{of}_PRIVILEGES" for of in ("USER", "SCHEMA", "TABLE")),
+        ]
         return [len(self.world.processes), self.node.sql("SHOW USERS"), *map(self.source.sql, questions)]
 
     def reset(self):
@@ -119,7 +146,7 @@ def summary(report):
 def report_of(process):
     """The JSON of a command in the background. Its log also has the standard error."""
     process.wait()
-    return json.JSONDecoder().raw_decode(process.output[re.search(r'\{\s*"', process.output).start():])[0]
+    return json.JSONDecoder().raw_decode(process.output[re.search(r'\{\s*"', process.output).start() :])[0]
 
 
 @pytest.fixture
@@ -128,6 +155,7 @@ def shop(shared):
 
 
 # ---- the story
+
 
 @flavours(default=MYSQL, full=MARIADB, soak=ALL)
 def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(world):
@@ -138,8 +166,9 @@ def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(w
     later = shop.commit("UPDATE orders SET status = 'paid' WHERE id IN (2, 3)")
 
     def find(*words):
-        return shop.node.holdfast("log", "find", "--table", "shop.orders", "--since", "2h", "--min-rows", "1000",
-                                  "--kind", "update", *words).out
+        return shop.node.holdfast(
+            "log", "find", "--table", "shop.orders", "--since", "2h", "--min-rows", "1000", "--kind", "update", *words
+        ).out
 
     found = wait_until(lambda: mistake in find() and find())
     said = shop.node.holdfast("undo", "-", "--db-user", "ops", input=found, check=False).text
@@ -149,17 +178,23 @@ def test_a_wrong_update_is_found_and_taken_back_with_one_node_and_no_semi_sync(w
     position = shop.source.gtids()
     report = shop.undo("-", "--skip-conflicts", *APPLY, input=find("--format", "json"))
     assert report["committed"] == [shop.gtids_since(position)]
-    assert report["tables"] == [{"table": "shop.orders", "insert": 0, "update": 4998, "delete": 0, "done": 0,
-                                 "conflicts": 2}]
+    assert report["tables"] == [
+        {"table": "shop.orders", "insert": 0, "update": 4998, "delete": 0, "done": 0, "conflicts": 2}
+    ]
     assert shop.sql("SELECT status, a, COUNT(*) FROM orders GROUP BY 1, 2 ORDER BY 1, 2") == [
-        ("new", 1, 4997), ("new", 7, 1), ("paid", 1, 2)]
+        ("new", 1, 4997),
+        ("new", 7, 1),
+        ("paid", 1, 2),
+    ]
 
 
 @flavours(full=[MYSQL, MYSQL_5_7])
 def test_a_source_without_gtids_can_be_undone_too(world):
     shop = Shop(world, options=["--gtid-mode=OFF"])
-    shop.sql("UPDATE orders SET status = 'x'; UPDATE orders SET a = 7 WHERE id = 1; FLUSH BINARY LOGS; "
-             "UPDATE orders SET status = 'paid' WHERE id = 2")
+    shop.sql(
+        "UPDATE orders SET status = 'x'; UPDATE orders SET a = 7 WHERE id = 1; FLUSH BINARY LOGS; "
+        "UPDATE orders SET status = 'paid' WHERE id = 2"
+    )
     shop.node.wait_files_equal(shop.source)
     found = shop.node.holdfast("log", "find", "--kind", "update", "--min-rows", "5").out
     report = shop.undo("-", "--skip-conflicts", *APPLY, input=found)
@@ -170,8 +205,14 @@ def test_a_source_without_gtids_can_be_undone_too(world):
 @flavours(full=BOTH)
 def test_a_range_of_transactions_is_undone_and_an_unknown_one_stops_all(shop):
     before = shop.source.content()
-    first, _, last = [shop.commit(text) for text in (
-        "UPDATE orders SET a = a + 1", "DELETE FROM orders WHERE id = 2", "UPDATE orders SET id = id + 10, a = 0")]
+    first, _, last = [
+        shop.commit(text)
+        for text in (
+            "UPDATE orders SET a = a + 1",
+            "DELETE FROM orders WHERE id = 2",
+            "UPDATE orders SET id = id + 10, a = 0",
+        )
+    ]
     start, number = re.fullmatch(r"(.*\D)(\d+)", last).groups()
     up_to = first + (".." if shop.is_mariadb else "-")
     state = shop.state()
@@ -186,21 +227,27 @@ def test_a_range_of_transactions_is_undone_and_an_unknown_one_stops_all(shop):
 
 @flavours(full=MARIADB, soak=BOTH)
 def test_the_undo_is_logged_at_the_present_time(shop):
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, stamp TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP); "
-             "INSERT INTO t VALUES (1, 1, '2001-01-01')")
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, stamp TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP); "
+        "INSERT INTO t VALUES (1, 1, '2001-01-01')"
+    )
     mistake = shop.commit("SET timestamp = 1600000000; UPDATE t SET a = 2")
     shop.sql("FLUSH BINARY LOGS")
     began = int(time.time())
     (undo,) = shop.undo(mistake, *APPLY)["committed"]
     assert began <= shop.column("SELECT UNIX_TIMESTAMP(stamp) FROM t")[0] <= time.time() + 1
-    events = shop.world.run(shop.source.bin / "mysqlbinlog", "--no-defaults", shop.source.binlogs()[-1],
-                            env={"TZ": "UTC"}).out
+    events = shop.world.run(
+        shop.source.bin / "mysqlbinlog", "--no-defaults", shop.source.binlogs()[-1], env={"TZ": "UTC"}
+    ).out
     times = re.findall(r"^#(\d{6} +\d+:\d\d:\d\d) server id .*(?:GTID|Update_rows|Xid)", events, re.M)
-    assert len(times) >= 3 and all(time.strptime(each, "%y%m%d %H:%M:%S")[:6] >= time.gmtime(began)[:6] for each in times)
+    assert len(times) >= 3 and all(
+        time.strptime(each, "%y%m%d %H:%M:%S")[:6] >= time.gmtime(began)[:6] for each in times
+    )
     wait_until(lambda: undo in shop.node.holdfast("log", "find", "--since", "5m", "--table", "shop.t").out, 10)
 
 
 # ---- twelve cases; `mariadb-binlog --flashback` gets the first four right
+
 
 @flavours(default=MYSQL, soak=NEWEST)
 def test_updates_deletes_with_triggers_and_hard_types_are_undone(shop):
@@ -210,14 +257,18 @@ def test_updates_deletes_with_triggers_and_hard_types_are_undone(shop):
 
     shop.sql("CREATE TABLE audit (id INT AUTO_INCREMENT PRIMARY KEY, what CHAR(6))")
     for verb in "INSERT", "DELETE":
-        shop.sql(f"CREATE TRIGGER on_{verb} AFTER {verb} ON orders FOR EACH ROW INSERT INTO audit (what) VALUES ('{verb}')")
+        shop.sql(
+            f"CREATE TRIGGER on_{verb} AFTER {verb} ON orders FOR EACH ROW INSERT INTO audit (what) VALUES ('{verb}')"
+        )
     shop.check_undone("DELETE FROM orders WHERE id > 1")
     assert shop.undo(shop.commit("DELETE FROM orders WHERE id = 5"), "--table", "shop.orders", *APPLY)["ok"]
     assert shop.column("SELECT what FROM audit") == ["DELETE"] and len(shop.sql("SELECT * FROM orders")) == 5
 
-    shop.sql("CREATE TABLE types (id INT PRIMARY KEY, j JSON, d DECIMAL(30,10), b BLOB, bits BIT(9), f FLOAT, "
-             "u BIGINT UNSIGNED, t TIMESTAMP(6) NULL, g GEOMETRY); INSERT INTO types VALUES (1, JSON_OBJECT('d', 1.50), "
-             "-0.0000000001, x'00ff', 257, 16777218, 18446744073709551615, '2020-01-01 00:00:00.000001', POINT(1, 2))")
+    shop.sql(
+        "CREATE TABLE types (id INT PRIMARY KEY, j JSON, d DECIMAL(30,10), b BLOB, bits BIT(9), f FLOAT, "
+        "u BIGINT UNSIGNED, t TIMESTAMP(6) NULL, g GEOMETRY); INSERT INTO types VALUES (1, JSON_OBJECT('d', 1.50), "
+        "-0.0000000001, x'00ff', 257, 16777218, 18446744073709551615, '2020-01-01 00:00:00.000001', POINT(1, 2))"
+    )
     exact = "SELECT f * 1e0, JSON_TYPE(JSON_EXTRACT(j, '$.d')) FROM types"
     before = shop.sql(exact)
     shop.check_undone("UPDATE types SET j = '[]', d = 0, b = '', bits = 0, f = 16777216, u = 0, t = NULL")
@@ -241,7 +292,11 @@ def test_conflict_has_children_and_no_cascade_removes_a_later_child(shop):
     later = shop.commit("INSERT INTO items VALUES (2, 6)")
     assert shop.check_conflicts(mistake, ("shop.orders", "id=6", "has_children", later))[0]["constraint"] == "of_order"
     assert shop.undo(mistake, "--skip-conflicts", *APPLY)["ok"]
-    assert shop.column("SELECT id FROM orders WHERE id > 5") == shop.column("SELECT order_id FROM items WHERE id = 2") == [6]
+    assert (
+        shop.column("SELECT id FROM orders WHERE id > 5")
+        == shop.column("SELECT order_id FROM items WHERE id = 2")
+        == [6]
+    )
 
 
 @flavours(default=MYSQL_8_4, soak=[MARIADB, MARIADB_11])
@@ -250,7 +305,10 @@ def test_refusal_cascade(shop):
     shop.sql("INSERT INTO items VALUES (2, 2)")
     shop.check_undone("UPDATE orders SET status = 'x'")
     shop.check_refused("cascade", shop.commit("UPDATE orders SET id = 20 WHERE id = 2"))
-    harmless, mistake = shop.commit("UPDATE orders SET a = 0 WHERE id = 3"), shop.commit("DELETE FROM orders WHERE id = 1")
+    harmless, mistake = (
+        shop.commit("UPDATE orders SET a = 0 WHERE id = 3"),
+        shop.commit("DELETE FROM orders WHERE id = 1"),
+    )
     shop.check_refused("cascade", mistake)
     shop.sql("ALTER TABLE items DROP FOREIGN KEY of_order")
     shop.check_refused("cascade", mistake)
@@ -260,8 +318,10 @@ def test_refusal_cascade(shop):
 @flavours(full=MYSQL_9_7)
 def test_a_cascade_is_undone_where_the_binlog_shows_it(shop):
     shop.add_items("ON DELETE CASCADE ON UPDATE CASCADE")
-    shop.sql("CREATE TABLE notes (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES items (id) "
-             "ON DELETE SET NULL); INSERT INTO notes VALUES (1, 1)")
+    shop.sql(
+        "CREATE TABLE notes (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES items (id) "
+        "ON DELETE SET NULL); INSERT INTO notes VALUES (1, 1)"
+    )
     shop.check_undone("DELETE FROM orders")
     shop.check_undone("UPDATE orders SET id = id + 1 ORDER BY id DESC")
     shop.check_undone("DELETE FROM orders", "--batch", "1")
@@ -277,10 +337,16 @@ def test_a_cascade_is_refused_if_the_newest_mysql_is_told_not_to_log_it(world):
 
 @flavours(full=MARIADB, soak=BOTH)
 def test_refusal_row_image(shop):
-    shop.sql("CREATE TABLE texts (id INT PRIMARY KEY, a INT, t TEXT); INSERT INTO texts VALUES (1, 1, 'a'), (2, 2, 'b')")
+    shop.sql(
+        "CREATE TABLE texts (id INT PRIMARY KEY, a INT, t TEXT); INSERT INTO texts VALUES (1, 1, 'a'), (2, 2, 'b')"
+    )
     shop.check_undone("SET binlog_row_image = NOBLOB; UPDATE texts SET a = 0")
-    for image, mistake in [("MINIMAL", "DELETE FROM orders WHERE id = 1"), ("MINIMAL", "UPDATE orders SET status = 'x'"),
-                           ("NOBLOB", "UPDATE texts SET t = 'x' WHERE id = 1"), ("NOBLOB", "DELETE FROM texts WHERE id = 2")]:
+    for image, mistake in [
+        ("MINIMAL", "DELETE FROM orders WHERE id = 1"),
+        ("MINIMAL", "UPDATE orders SET status = 'x'"),
+        ("NOBLOB", "UPDATE texts SET t = 'x' WHERE id = 1"),
+        ("NOBLOB", "DELETE FROM texts WHERE id = 2"),
+    ]:
         shop.check_refused("row_image", shop.commit(f"SET binlog_row_image = {image}; {mistake}"))
 
 
@@ -292,9 +358,17 @@ def test_refusal_schema_change(world, mistake_is_older):
     shop.sql("ANALYZE TABLE orders")
     before, wrong = shop.source.content(), "UPDATE orders SET status = 'x' WHERE id % 2"
     mistake = mistake_is_older and shop.commit(wrong)
-    tool = world.start("pt-online-schema-change", "--alter=ADD note INT", "--execute", "--chunk-size=100", "--sleep=300",
-                       "--recursion-method=none", "--no-version-check", f"S={shop.source.socket},u=root,D=shop,t=orders",
-                       log="tool.log")
+    tool = world.start(
+        "pt-online-schema-change",
+        "--alter=ADD note INT",
+        "--execute",
+        "--chunk-size=100",
+        "--sleep=300",
+        "--recursion-method=none",
+        "--no-version-check",
+        f"S={shop.source.socket},u=root,D=shop,t=orders",
+        log="tool.log",
+    )
     wait_until(lambda: shop.sql("SELECT 1 FROM _orders_new"))
     mistake = mistake or shop.commit(wrong)
     shop.check_refused("schema_change", mistake)
@@ -319,18 +393,24 @@ def test_a_trigger_that_is_newer_than_the_mistake_is_named(shop):
 def test_refusal_ddl(shop):
     shop.sql("CREATE DATABASE other; CREATE TABLE other.orders (id INT PRIMARY KEY)")
     before, mistake = shop.sql("SELECT * FROM orders"), shop.commit("UPDATE orders SET a = 5")
-    shop.sql("ANALYZE TABLE orders; OPTIMIZE TABLE orders; CREATE INDEX by_a ON orders (a); "
-             "CREATE TRIGGER later BEFORE UPDATE ON orders FOR EACH ROW SET NEW.a = 1001; "
-             "USE other; ALTER TABLE orders ADD COLUMN a INT")
+    shop.sql(
+        "ANALYZE TABLE orders; OPTIMIZE TABLE orders; CREATE INDEX by_a ON orders (a); "
+        "CREATE TRIGGER later BEFORE UPDATE ON orders FOR EACH ROW SET NEW.a = 1001; "
+        "USE other; ALTER TABLE orders ADD COLUMN a INT"
+    )
     assert shop.undo(mistake, *APPLY)["ok"] and shop.sql("SELECT * FROM orders") == before
     shop.sql("DROP TRIGGER later")
 
-    for n, ddl in enumerate([
-            "ALTER TABLE orders ADD COLUMN middle INT AFTER id", "ALTER TABLE orders MODIFY a INT AFTER b",
+    for n, ddl in enumerate(
+        [
+            "ALTER TABLE orders ADD COLUMN middle INT AFTER id",
+            "ALTER TABLE orders MODIFY a INT AFTER b",
             "USE other; /*!50000 ALTER TABLE `shop` . `orders` MODIFY b INT AFTER a */",
-            "SET sql_mode = ANSI; ALTER TABLE \"orders\" ADD INDEX (b), MODIFY a INT AFTER b",
+            'SET sql_mode = ANSI; ALTER TABLE "orders" ADD INDEX (b), MODIFY a INT AFTER b',
             "CREATE UNIQUE INDEX one ON orders (a, id)",
-            "CREATE TABLE copy LIKE orders; INSERT INTO copy SELECT * FROM orders; RENAME TABLE orders TO old, copy TO orders"]):
+            "CREATE TABLE copy LIKE orders; INSERT INTO copy SELECT * FROM orders; RENAME TABLE orders TO old, copy TO orders",
+        ]
+    ):
         mistake = shop.commit(f"UPDATE orders SET a = {n + 10}")
         shop.sql(ddl)
         shop.check_refused("ddl", mistake)
@@ -340,10 +420,15 @@ def test_refusal_ddl(shop):
 
 # ---- the other refusals
 
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_refusal_schema(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
-    for ddl in "ALTER TABLE orders MODIFY a BIGINT", "ALTER TABLE orders MODIFY a INT, ADD z INT FIRST", "DROP TABLE orders":
+    for ddl in (
+        "ALTER TABLE orders MODIFY a BIGINT",
+        "ALTER TABLE orders MODIFY a INT, ADD z INT FIRST",
+        "DROP TABLE orders",
+    ):
         shop.sql(f"SET sql_log_bin = 0; {ddl}")
         shop.check_refused("schema", mistake)
 
@@ -352,13 +437,19 @@ def test_refusal_schema(shop):
 def test_refusal_statement_format(shop):
     shop.check_refused("statement_format", shop.commit("SET binlog_format = STATEMENT; UPDATE orders SET a = 5"))
     # Only the first statement is logged as rows.
-    shop.check_refused("statement_format", shop.commit(
-        "SET binlog_format = MIXED; BEGIN; UPDATE orders SET status = LEFT(UUID(), 8); UPDATE orders SET b = 5; COMMIT"))
+    shop.check_refused(
+        "statement_format",
+        shop.commit(
+            "SET binlog_format = MIXED; BEGIN; UPDATE orders SET status = LEFT(UUID(), 8); UPDATE orders SET b = 5; COMMIT"
+        ),
+    )
 
 
 @flavours(full=MYSQL)
 def test_refusal_partial_json(shop):
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, j JSON); INSERT INTO t VALUES (1, JSON_OBJECT('a', 1, 'b', REPEAT('x', 999)))")
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, j JSON); INSERT INTO t VALUES (1, JSON_OBJECT('a', 1, 'b', REPEAT('x', 999)))"
+    )
     partial = "SET binlog_row_value_options = PARTIAL_JSON; UPDATE t SET j = JSON_SET(j, '$.a', 2)"
     shop.check_refused("partial_json", shop.commit(partial))
 
@@ -398,16 +489,20 @@ def test_refusal_xa(shop):
 def test_refusal_rollback(shop):
     # MyISAM cannot be rolled back, so the server logs all rows and the ROLLBACK after them.
     shop.sql("CREATE TABLE scratch (a INT) ENGINE=MyISAM")
-    mistake = shop.commit("BEGIN; INSERT INTO scratch VALUES (1); UPDATE orders SET a = 5; SAVEPOINT s; "
-                          "UPDATE orders SET b = 5; ROLLBACK TO s; COMMIT")
+    mistake = shop.commit(
+        "BEGIN; INSERT INTO scratch VALUES (1); UPDATE orders SET a = 5; SAVEPOINT s; "
+        "UPDATE orders SET b = 5; ROLLBACK TO s; COMMIT"
+    )
     assert "ROLLBACK TO" in str(shop.sql(f"SHOW BINLOG EVENTS IN '{shop.source.binlogs()[-1].name}'"))
     shop.check_refused("rollback", mistake)
 
 
 @flavours(full=MYSQL, soak=BOTH)
 def test_refusal_incident(shop):
-    shop.sql("CREATE TABLE big (b LONGBLOB) ENGINE=MyISAM; SET GLOBAL binlog_stmt_cache_size = 4096, "
-             "GLOBAL max_binlog_stmt_cache_size = 4096")
+    shop.sql(
+        "CREATE TABLE big (b LONGBLOB) ENGINE=MyISAM; SET GLOBAL binlog_stmt_cache_size = 4096, "
+        "GLOBAL max_binlog_stmt_cache_size = 4096"
+    )
     mistake = shop.commit("UPDATE orders SET a = 5")
     with pytest.raises(SqlError):
         shop.sql("INSERT INTO big SELECT REPEAT('x', 100000) FROM orders")
@@ -418,13 +513,17 @@ def test_refusal_incident(shop):
 @flavours(full=MARIADB)
 def test_a_constraint_does_not_become_the_operators_sql(shop):
     stolen = shop.source.dir / "stolen"
-    shop.sql(rf"""ALTER TABLE orders ADD CHECK (CONCAT(status, _utf8mb4'\\'') IS NOT NULL)) """
-             f"""UNION SELECT 1 INTO OUTFILE "{stolen}" #') <> 'z')""")
+    shop.sql(
+        rf"""ALTER TABLE orders ADD CHECK (CONCAT(status, _utf8mb4'\\'') IS NOT NULL)) """
+        f"""UNION SELECT 1 INTO OUTFILE "{stolen}" #') <> 'z')"""
+    )
     mistake = shop.commit("UPDATE orders SET status = 'x'")
     shop.check_refused("constraint", mistake, ways=[APPLY])
     shop.run_script(shop.world.run(*shop.command(mistake, "--sql")).out)
     assert shop.column("SELECT DISTINCT status FROM orders") == ["new"] and not stolen.exists()
-    shop.sql(r"CREATE TABLE t (id INT PRIMARY KEY, `a'` TEXT, CHECK (`a'` NOT IN ('it''s', 'b\\', '_c'))); INSERT INTO t VALUES (1, '')")
+    shop.sql(
+        r"CREATE TABLE t (id INT PRIMARY KEY, `a'` TEXT, CHECK (`a'` NOT IN ('it''s', 'b\\', '_c'))); INSERT INTO t VALUES (1, '')"
+    )
     shop.check_undone("UPDATE t SET `a'` = 'x'")
 
 
@@ -436,8 +535,10 @@ def test_refusal_constraint(shop):
     shop.commit("UPDATE orders SET b = 0 WHERE id = 3")
     shop.check_refused("constraint", mistake, ways=[APPLY])
 
-    shop.sql("CREATE TABLE derived (id INT PRIMARY KEY, a INT, g INT AS (a + 1) STORED, "
-             "FOREIGN KEY (g) REFERENCES orders (id)); INSERT INTO derived (id, a) VALUES (1, 1)")
+    shop.sql(
+        "CREATE TABLE derived (id INT PRIMARY KEY, a INT, g INT AS (a + 1) STORED, "
+        "FOREIGN KEY (g) REFERENCES orders (id)); INSERT INTO derived (id, a) VALUES (1, 1)"
+    )
     shop.check_refused("constraint", shop.commit("UPDATE derived SET a = 2"))
 
 
@@ -461,20 +562,24 @@ def test_a_replica_that_the_node_follows_is_not_written_to(world):
     upstream.sql("CREATE DATABASE up; CREATE TABLE up.t (id INT PRIMARY KEY)")
     position = upstream.gtids()
     upstream.sql("INSERT INTO up.t VALUES (1)")
-    mistake = upstream.gtids() if shop.is_mariadb else \
-        upstream.value(f"SELECT GTID_SUBTRACT(@@gtid_executed, '{position}')")
+    mistake = (
+        upstream.gtids() if shop.is_mariadb else upstream.value(f"SELECT GTID_SUBTRACT(@@gtid_executed, '{position}')")
+    )
     shop.source.replicate_from(upstream, tls=False)
     shop.source.catch_up(upstream)
     shop.check_refused("setting", mistake)
 
 
-@pytest.mark.parametrize("option", ["ignore-table=shop.orders", "wild-do-table=other.%", "ignore-db=shop",
-                                    "rewrite-db=shop->other"])
+@pytest.mark.parametrize(
+    "option", ["ignore-table=shop.orders", "wild-do-table=other.%", "ignore-db=shop", "rewrite-db=shop->other"]
+)
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_replication_filter_on_the_source_never_swallows_the_undo(world, option):
     shop = Shop(world, options=[f"--replicate-{option}"])
-    shop.sql("CREATE DATABASE other; CREATE TABLE other.orders LIKE orders; INSERT INTO other.orders SELECT * FROM orders; "
-             "UPDATE other.orders SET a = 5")
+    shop.sql(
+        "CREATE DATABASE other; CREATE TABLE other.orders LIKE orders; INSERT INTO other.orders SELECT * FROM orders; "
+        "UPDATE other.orders SET a = 5"
+    )
     before = shop.source.content()
     mistake = shop.commit("UPDATE orders SET a = 5")
     after = shop.source.content()
@@ -485,12 +590,18 @@ def test_a_replication_filter_on_the_source_never_swallows_the_undo(world, optio
 @flavours(full=BOTH)
 def test_refusal_sql(shop):
     shop.add_items("ON DELETE CASCADE")
-    shop.sql("CREATE TABLE fired (id INT PRIMARY KEY, a INT); CREATE TRIGGER fire BEFORE INSERT ON fired FOR EACH ROW "
-             "SET NEW.a = 1001; INSERT INTO fired VALUES (1, 1); "
-             "CREATE TABLE timed (id INT PRIMARY KEY, t TIMESTAMP NULL, g INT AS (id + 1)); INSERT INTO timed (id) VALUES (1); "
-             "CREATE TABLE docs (id INT PRIMARY KEY, j JSON); INSERT INTO docs VALUES (1, JSON_OBJECT('d', 1.50))")
-    for text in ["DELETE FROM fired", "INSERT INTO orders (id) VALUES (6)", "DELETE FROM timed",
-                 *["DELETE FROM docs"] * (not shop.is_mariadb)]:
+    shop.sql(
+        "CREATE TABLE fired (id INT PRIMARY KEY, a INT); CREATE TRIGGER fire BEFORE INSERT ON fired FOR EACH ROW "
+        "SET NEW.a = 1001; INSERT INTO fired VALUES (1, 1); "
+        "CREATE TABLE timed (id INT PRIMARY KEY, t TIMESTAMP NULL, g INT AS (id + 1)); INSERT INTO timed (id) VALUES (1); "
+        "CREATE TABLE docs (id INT PRIMARY KEY, j JSON); INSERT INTO docs VALUES (1, JSON_OBJECT('d', 1.50))"
+    )
+    for text in [
+        "DELETE FROM fired",
+        "INSERT INTO orders (id) VALUES (6)",
+        "DELETE FROM timed",
+        *["DELETE FROM docs"] * (not shop.is_mariadb),
+    ]:
         mistake = shop.commit(text)
         result = shop.world.run(*shop.command(mistake, "--sql"), check=False)
         assert result.status == 1 and "COMMIT" not in result.out
@@ -500,13 +611,17 @@ def test_refusal_sql(shop):
 @flavours(default=MYSQL, soak=BOTH)
 def test_the_script_of_sql_fails_before_its_commit_if_a_row_has_changed_meanwhile(shop):
     before = shop.source.content()
-    mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x' WHERE id < 4; DELETE FROM orders WHERE id = 4; "
-                          "INSERT INTO orders (id, status) VALUES (6, 'x'); COMMIT")
+    mistake = shop.commit(
+        "BEGIN; UPDATE orders SET status = 'x' WHERE id < 4; DELETE FROM orders WHERE id = 4; "
+        "INSERT INTO orders (id, status) VALUES (6, 'x'); COMMIT"
+    )
     script = shop.world.run(*shop.command(mistake, "--sql")).out
-    for change, back in [("UPDATE orders SET status = 'X' WHERE id = 1", "UPDATE orders SET status = 'x' WHERE id = 1"),
-                         ("UPDATE orders SET status = 'x ' WHERE id = 3", "UPDATE orders SET status = 'x' WHERE id = 3"),
-                         ("UPDATE orders SET a = 0 WHERE id = 6", "UPDATE orders SET a = NULL WHERE id = 6"),
-                         ("INSERT INTO orders (id) VALUES (4)", "DELETE FROM orders WHERE id = 4")]:
+    for change, back in [
+        ("UPDATE orders SET status = 'X' WHERE id = 1", "UPDATE orders SET status = 'x' WHERE id = 1"),
+        ("UPDATE orders SET status = 'x ' WHERE id = 3", "UPDATE orders SET status = 'x' WHERE id = 3"),
+        ("UPDATE orders SET a = 0 WHERE id = 6", "UPDATE orders SET a = NULL WHERE id = 6"),
+        ("INSERT INTO orders (id) VALUES (4)", "DELETE FROM orders WHERE id = 4"),
+    ]:
         shop.commit(change)
         state = shop.state()
         assert shop.run_script(script, check=False).status != 0 and shop.state() == state
@@ -517,6 +632,7 @@ def test_the_script_of_sql_fails_before_its_commit_if_a_row_has_changed_meanwhil
 
 # ---- the other conflicts
 
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_conflict_changed(shop):
     mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x'; INSERT INTO orders (id) VALUES (6); COMMIT")
@@ -526,8 +642,13 @@ def test_conflict_changed(shop):
     shop.commit("UPDATE orders SET b = 9 WHERE id < 3")  # this one causes nothing
     shop.sql("SET sql_log_bin = 0; UPDATE orders SET status = NULL WHERE id = 3")
     shop.commit("UPDATE orders SET status = 'new' WHERE id = 4")
-    conflicts = shop.check_conflicts(mistake, *(("shop.orders", f"id={n}", "changed", cause) for n, cause in [
-        (1, case), (2, space), (3, None), (6, inserted)]))
+    conflicts = shop.check_conflicts(
+        mistake,
+        *(
+            ("shop.orders", f"id={n}", "changed", cause)
+            for n, cause in [(1, case), (2, space), (3, None), (6, inserted)]
+        ),
+    )
     assert sorted(each["column"] for each in conflicts) == ["a", "status", "status", "status"]
     assert shop.undo(mistake, "--skip-conflicts", *APPLY)["tables"][0]["done"] == 1
     assert shop.column("SELECT status FROM orders ORDER BY id") == ["X", "x ", None, "new", "new", None]
@@ -560,15 +681,22 @@ def test_conflict_moved(shop):
 @flavours(full=MARIADB, soak=BOTH)
 def test_conflict_duplicate(shop):
     mistake = shop.commit("BEGIN; DELETE FROM orders WHERE id = 1; UPDATE orders SET code = 20 WHERE id = 2; COMMIT")
-    key, code = shop.commit("INSERT INTO orders (id) VALUES (1)"), shop.commit("UPDATE orders SET code = 2 WHERE id = 5")
-    conflicts = shop.check_conflicts(mistake, ("shop.orders", "id=1", "duplicate", key), ("shop.orders", "id=2", "duplicate", code))
+    key, code = (
+        shop.commit("INSERT INTO orders (id) VALUES (1)"),
+        shop.commit("UPDATE orders SET code = 2 WHERE id = 5"),
+    )
+    conflicts = shop.check_conflicts(
+        mistake, ("shop.orders", "id=1", "duplicate", key), ("shop.orders", "id=2", "duplicate", code)
+    )
     assert "by_code" in [each["constraint"] for each in conflicts]
 
 
 @flavours(full=MYSQL, soak=BOTH)
 def test_a_duplicate_in_a_unique_key_on_a_generated_column_is_not_written(shop):
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
-             "INSERT INTO t (id, a) VALUES (1, 1), (2, 2)")
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
+        "INSERT INTO t (id, a) VALUES (1, 1), (2, 2)"
+    )
     shop.check_undone("UPDATE t SET a = a + 1 ORDER BY a DESC")
     mistake = shop.commit("UPDATE t SET a = a + 10")
     shop.commit("INSERT INTO t (id, a) VALUES (3, 1)")
@@ -587,12 +715,15 @@ def test_conflict_no_parent(shop):
 
 # ---- a key is not a row
 
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_child_is_not_given_to_the_parent_that_has_taken_the_key_of_its_own(shop):
     shop.add_items()
-    mistake = shop.commit("BEGIN; DELETE FROM items; UPDATE orders SET id = 9 WHERE id = 1; "
-                          "UPDATE orders SET id = 1 WHERE id = 2; UPDATE orders SET id = 2 WHERE id = 9; "
-                          "UPDATE orders SET a = 7 WHERE id < 3; COMMIT")
+    mistake = shop.commit(
+        "BEGIN; DELETE FROM items; UPDATE orders SET id = 9 WHERE id = 1; "
+        "UPDATE orders SET id = 1 WHERE id = 2; UPDATE orders SET id = 2 WHERE id = 9; "
+        "UPDATE orders SET a = 7 WHERE id < 3; COMMIT"
+    )
     shop.commit("UPDATE orders SET a = 8 WHERE id < 3")
     assert shop.undo(mistake, "--skip-conflicts", *APPLY)["conflict_count"] == 3
     assert shop.sql("SELECT * FROM items") == []
@@ -620,8 +751,10 @@ def test_keys_that_a_later_statement_has_moved_are_refused(shop):
 @flavours(full=MARIADB, soak=MYSQL_8_4)
 def test_keys_that_a_later_cascade_has_swapped_are_refused(shop):
     for child, parent in ("notes", "orders"), ("marks", "notes"):
-        shop.sql(f"CREATE TABLE {child} (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES {parent} (id) "
-                 f"ON UPDATE CASCADE); INSERT INTO {child} VALUES (1, 1), (2, 2)")
+        shop.sql(
+            f"CREATE TABLE {child} (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES {parent} (id) "
+            f"ON UPDATE CASCADE); INSERT INTO {child} VALUES (1, 1), (2, 2)"
+        )
     mistake = shop.commit("UPDATE marks SET n = 0")
     shop.commit("UPDATE orders SET id = 9 WHERE id = 1")
     shop.check_conflicts(mistake, ("shop.marks", "id=1", "deleted", None))
@@ -641,8 +774,10 @@ def test_a_child_table_that_was_rebuilt_does_not_hide_its_cascade(shop):
 @flavours(full=MYSQL, soak=BOTH)
 def test_ddl_that_changes_nothing_does_not_stop_an_undo(shop):
     mistake = shop.commit("DELETE FROM orders")
-    shop.sql("CREATE TABLE IF NOT EXISTS orders (id INT); ALTER TABLE orders DISABLE KEYS; "
-             "CREATE TABLE backup LIKE orders; DROP TABLE backup")
+    shop.sql(
+        "CREATE TABLE IF NOT EXISTS orders (id INT); ALTER TABLE orders DISABLE KEYS; "
+        "CREATE TABLE backup LIKE orders; DROP TABLE backup"
+    )
     assert shop.undo(mistake, *APPLY)["ok"]
 
 
@@ -657,11 +792,14 @@ def test_an_inserted_row_that_a_cascade_has_moved_does_not_count_as_deleted(shop
 
 # ---- row events that a server applies wrongly, without an error
 
+
 @flavours(full=MARIADB, soak=[MYSQL, MARIADB_11])
 def test_a_generated_value_is_never_cut(shop):
     for name, generated in ("t", "TINYINT AS (a * b)"), ("u", "VARCHAR(6) AS (CONCAT(a, ' \\'', b))"):
-        shop.sql(f"CREATE TABLE {name} (id INT PRIMARY KEY, a INT, b INT, g {generated} STORED); "
-                 f"INSERT INTO {name} (id, a, b) VALUES (1, 100, 1)")
+        shop.sql(
+            f"CREATE TABLE {name} (id INT PRIMARY KEY, a INT, b INT, g {generated} STORED); "
+            f"INSERT INTO {name} (id, a, b) VALUES (1, 100, 1)"
+        )
         shop.check_undone(f"UPDATE {name} SET a = 2")
         mistake, later = shop.commit(f"UPDATE {name} SET a = 1"), shop.commit(f"UPDATE {name} SET b = 100")
         state = shop.state()
@@ -679,7 +817,9 @@ def test_generated_values_come_back_if_the_mistake_begins_with_an_insert(shop):
 
 @flavours(full=MARIADB_11)
 def test_the_input_of_a_generated_column_is_ignored_also_after_an_insert(shop):
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, v INT, g INT AS (v * 2) STORED); INSERT INTO t (id, a, v) VALUES (1, 1, 1)")
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, v INT, g INT AS (v * 2) STORED); INSERT INTO t (id, a, v) VALUES (1, 1, 1)"
+    )
     mistake = shop.commit("BEGIN; INSERT INTO t (id) VALUES (2); UPDATE t SET a = 5, v = 2 WHERE id = 1; COMMIT")
     assert shop.undo(mistake, *APPLY, "--ignore-column", "v")["ok"]
     assert shop.sql("SELECT * FROM t") == [(1, 1, 2, 4)]
@@ -687,8 +827,10 @@ def test_the_input_of_a_generated_column_is_ignored_also_after_an_insert(shop):
 
 @flavours(full=[MYSQL, MYSQL_5_7])  # MariaDB does not log the stored value; see "Limits" on the page
 def test_a_generated_value_of_another_time_zone_is_right_or_refused(shop):
-    shop.sql("SET GLOBAL time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP NULL, "
-             "day DATE AS (DATE(at)) STORED); SET time_zone = '+00:00'; INSERT INTO t (id, at) VALUES (1, NOW())")
+    shop.sql(
+        "SET GLOBAL time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP NULL, "
+        "day DATE AS (DATE(at)) STORED); SET time_zone = '+00:00'; INSERT INTO t (id, at) VALUES (1, NOW())"
+    )
     shop.check_undone("DELETE FROM t")
     shop.sql("SET time_zone = '+09:00'; UPDATE t SET at = '2020-01-02 03:00:00'")
     before = shop.source.content()
@@ -698,8 +840,10 @@ def test_a_generated_value_of_another_time_zone_is_right_or_refused(shop):
 
 @flavours(full=[MARIADB, MARIADB_11])
 def test_the_index_of_a_virtual_column_needs_full_images(shop):
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, s TEXT, v CHAR(1) AS (LEFT(s, 1)) VIRTUAL, KEY (v)); "
-             "INSERT INTO t (id, s) VALUES (1, 'x')")
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, s TEXT, v CHAR(1) AS (LEFT(s, 1)) VIRTUAL, KEY (v)); "
+        "INSERT INTO t (id, s) VALUES (1, 'x')"
+    )
     recreate_ops(shop, printed_grants(shop))
     mistake = shop.commit("UPDATE t SET id = id + 10")
     shop.sql("SET GLOBAL binlog_row_image = MINIMAL")
@@ -709,8 +853,10 @@ def test_the_index_of_a_virtual_column_needs_full_images(shop):
 @flavours(full=MYSQL, soak=BOTH)
 def test_skipped_errors_do_not_drop_rows(world):
     shop = Shop(world, options=["--slave-skip-errors=1062"])
-    shop.sql("CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
-             "INSERT INTO t (id, a) VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1501)))
+    shop.sql(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, g INT AS (a * 2) STORED, UNIQUE KEY (g)); "
+        "INSERT INTO t (id, a) VALUES " + ",".join(f"({n}, {n})" for n in range(1, 1501))
+    )
     shop.check_undone("DELETE FROM t")
     mistake = shop.commit("DELETE FROM t")
     shop.commit("INSERT INTO t (id, a) VALUES (9999, 3)")
@@ -732,21 +878,29 @@ def test_a_source_that_has_become_a_replica_is_not_written_to(world):
 
 # ---- other clients at the same time
 
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_write_that_commits_while_the_undo_waits_for_its_lock_is_a_conflict(shop):
     shop.add_items("ON DELETE CASCADE")
     for mistake, write, reason in [
-            ("UPDATE orders SET status = 'x'", "UPDATE orders SET status = 'paid' WHERE id = 3", "changed"),
-            ("INSERT INTO orders (id) VALUES (6)", "INSERT INTO items VALUES (2, 6)", "has_children"),
-            ("DELETE FROM items WHERE id = 1", "DELETE FROM orders WHERE id = 1", "no_parent"),
-            ("UPDATE orders SET code = 20 WHERE id = 2", "UPDATE orders SET code = 2 WHERE id = 5", "duplicate")]:
+        ("UPDATE orders SET status = 'x'", "UPDATE orders SET status = 'paid' WHERE id = 3", "changed"),
+        ("INSERT INTO orders (id) VALUES (6)", "INSERT INTO items VALUES (2, 6)", "has_children"),
+        ("DELETE FROM items WHERE id = 1", "DELETE FROM orders WHERE id = 1", "no_parent"),
+        ("UPDATE orders SET code = 20 WHERE id = 2", "UPDATE orders SET code = 2 WHERE id = 5", "duplicate"),
+    ]:
         gtid = shop.commit(mistake)
         with shop.source.connect(database="shop") as writer:
             writer.sql(f"BEGIN; {write}")
             assert shop.undo(gtid, timeout=20)["ok"]  # a dry run locks nothing
             process = shop.start_undo(gtid, *APPLY)
-            wait_until(lambda: not process.running or shop.source.value(
-                "SHOW GLOBAL STATUS WHERE Variable_name = 'Innodb_row_lock_current_waits' AND Value > 0"))
+            wait_until(
+                lambda: (
+                    not process.running
+                    or shop.source.value(
+                        "SHOW GLOBAL STATUS WHERE Variable_name = 'Innodb_row_lock_current_waits' AND Value > 0"
+                    )
+                )
+            )
             writer.sql("COMMIT")
         report = report_of(process)
         assert ([each["reason"] for each in report["conflicts"]], report["committed"]) == ([reason], [])
@@ -757,8 +911,9 @@ def test_a_write_that_commits_while_the_undo_waits_for_its_lock_is_a_conflict(sh
 def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_undo(world, batch):
     shop = Shop(world, orders=4000)
     shop.add_items("ON DELETE CASCADE")
-    mistake = shop.commit("BEGIN; UPDATE orders SET status = 'x'; "
-                          "INSERT INTO orders (id) SELECT id + 4000 FROM orders; COMMIT")
+    mistake = shop.commit(
+        "BEGIN; UPDATE orders SET status = 'x'; INSERT INTO orders (id) SELECT id + 4000 FROM orders; COMMIT"
+    )
     done, counted, paid, parents = threading.Event(), [], [], []
 
     def client(statement, noted):
@@ -772,9 +927,14 @@ def test_no_write_is_lost_and_no_child_orphaned_while_clients_write_during_the_u
                 except SqlError as error:
                     assert error.args[0] in (1452, 1213)  # the parent is gone; a deadlock
 
-    clients = [world.background(client, *each) for each in [
-        ("UPDATE orders SET a = a + 1 WHERE id = {}", counted), ("UPDATE orders SET status = 'paid' WHERE id = {}", paid),
-        ("INSERT INTO items VALUES ({0}, {0} + 4000)", parents)]]
+    clients = [
+        world.background(client, *each)
+        for each in [
+            ("UPDATE orders SET a = a + 1 WHERE id = {}", counted),
+            ("UPDATE orders SET status = 'paid' WHERE id = {}", paid),
+            ("INSERT INTO items VALUES ({0}, {0} + 4000)", parents),
+        ]
+    ]
     wait_until(lambda: counted and paid and parents)
     early = len(paid)
     report = shop.undo(mistake, "--skip-conflicts", *APPLY, *batch, quiet=True)
@@ -802,12 +962,20 @@ def test_what_happens_between_the_question_and_the_answer_is_seen(shop):
         shop.commit("SET innodb_lock_wait_timeout = 1; UPDATE orders SET b = 7")
     assert report_of(process)["ok"] and shop.sql("SELECT DISTINCT a, b FROM orders") == [(1, 7)]
 
-    for n, (meanwhile, refusals) in enumerate([
+    for n, (meanwhile, refusals) in enumerate(
+        [
             ("UPDATE orders SET a = 0 WHERE id = 3", "conflicts"),
-            ("BEGIN; UPDATE orders SET id = 30 WHERE id = 3; INSERT INTO orders (id, a) VALUES (3, 11); COMMIT", "conflicts"),
+            (
+                "BEGIN; UPDATE orders SET id = 30 WHERE id = 3; INSERT INTO orders (id, a) VALUES (3, 11); COMMIT",
+                "conflicts",
+            ),
             ("ALTER TABLE orders CHANGE a b INT, CHANGE b a INT", "ddl schema"),
-            ("CREATE TABLE copy LIKE orders; INSERT INTO copy SELECT * FROM orders; RENAME TABLE orders TO old, copy TO orders",
-             "ddl")]):
+            (
+                "CREATE TABLE copy LIKE orders; INSERT INTO copy SELECT * FROM orders; RENAME TABLE orders TO old, copy TO orders",
+                "ddl",
+            ),
+        ]
+    ):
         with shop.at_the_question(shop.commit(f"UPDATE orders SET a = {n + 10}")) as process:
             shop.sql(f"SET lock_wait_timeout = 5; {meanwhile}")
             state = shop.state()
@@ -841,17 +1009,24 @@ def test_a_node_that_lags_behind_a_ddl_does_not_let_values_into_the_wrong_column
 
 # ---- interruptions
 
-@pytest.mark.parametrize("trouble", ["SIGKILL", *(pytest.param(other, marks=pytest.mark.full)
-                                                  for other in ("SIGINT", "lost answer", "lost COMMIT"))])
+
+@pytest.mark.parametrize(
+    "trouble",
+    ["SIGKILL", *(pytest.param(other, marks=pytest.mark.full) for other in ("SIGINT", "lost answer", "lost COMMIT"))],
+)
 @flavours(default=MYSQL, soak=BOTH)
 def test_an_interrupted_undo_in_batches_can_be_repeated(world, trouble):
     shop = Shop(world, orders=3000, cable=True)
     before = shop.source.content()
-    mistake = shop.commit("BEGIN; UPDATE orders SET code = code + 1, status = 'x' ORDER BY code DESC; "
-                          "UPDATE orders SET status = 'y' WHERE id < 20; DELETE FROM orders WHERE id > 2500; "
-                          "INSERT INTO orders (id) SELECT -id FROM orders WHERE id < 1000; COMMIT")
+    mistake = shop.commit(
+        "BEGIN; UPDATE orders SET code = code + 1, status = 'x' ORDER BY code DESC; "
+        "UPDATE orders SET status = 'y' WHERE id < 20; DELETE FROM orders WHERE id > 2500; "
+        "INSERT INTO orders (id) SELECT -id FROM orders WHERE id < 1000; COMMIT"
+    )
     after, words = shop.source.content(), [mistake, *APPLY, "--batch", "100"]
-    strike = {"lost answer": shop.cable.lose_answer, "lost COMMIT": shop.cable.lose_statement}.get(trouble, shop.cable.hold)
+    strike = {"lost answer": shop.cable.lose_answer, "lost COMMIT": shop.cable.lose_statement}.get(
+        trouble, shop.cable.hold
+    )
     fault = strike(2, user="ops", matching=r"\bCOMMIT\b")
     process = shop.start_undo(*words)
     wait_until(lambda: fault.statement or not process.running)
@@ -880,6 +1055,7 @@ def test_an_undo_that_fails_half_way_leaves_nothing_behind(world):
 
 # ---- accounts and servers
 
+
 def printed_grants(shop):
     """The GRANTs of docs/accounts.md for this server."""
     grants = [line.replace("'ops'@'10.0.0.%'", "ops") for _, line in printed("accounts.md", "## Privileges for undo")]
@@ -895,8 +1071,10 @@ def recreate_ops(shop, grants):
 def test_the_privileges_of_the_manual_are_enough(shop):
     recreate_ops(shop, printed_grants(shop))
     shop.add_items()
-    mistake = ("BEGIN; UPDATE orders SET status = 'x'; DELETE FROM items; DELETE FROM orders WHERE id = 1; "
-               "INSERT INTO orders (id) VALUES (6); COMMIT")
+    mistake = (
+        "BEGIN; UPDATE orders SET status = 'x'; DELETE FROM items; DELETE FROM orders WHERE id = 1; "
+        "INSERT INTO orders (id) VALUES (6); COMMIT"
+    )
     assert len(shop.check_undone(mistake)["committed"]) == 1
     shop.check_undone(mistake, "--batch", "2")
     before = shop.source.content()
@@ -907,8 +1085,10 @@ def test_the_privileges_of_the_manual_are_enough(shop):
 @flavours(full=BOTH, soak=MARIADB_11)
 def test_refusal_privileges(shop):
     """A foreign key from another database is invisible to an account that has privileges on `shop` only."""
-    shop.sql("CREATE DATABASE other; CREATE TABLE other.items (id INT PRIMARY KEY, order_id INT, "
-             "FOREIGN KEY (order_id) REFERENCES shop.orders (id) ON DELETE CASCADE)")
+    shop.sql(
+        "CREATE DATABASE other; CREATE TABLE other.items (id INT PRIMARY KEY, order_id INT, "
+        "FOREIGN KEY (order_id) REFERENCES shop.orders (id) ON DELETE CASCADE)"
+    )
     grants = printed_grants(shop)
     recreate_ops(shop, grants.replace("SELECT, REFERENCES, ", "") + "GRANT SELECT, REFERENCES ON shop.* TO ops")
     shop.check_undone("UPDATE orders SET status = 'x'")
@@ -944,29 +1124,60 @@ def test_only_an_account_that_may_read_the_binlog_can_undo(shop):
     mistake = shop.commit("UPDATE orders SET a = 5")
     for role, status in ("monitor", 1), ("replica,monitor", 0):
         shop.cluster.add_user(f"user{status}", role)
-        login = shop.world.file("login.cnf", f"[client]\nhost = {shop.node.address}\nuser = user{status}\npassword = {PASSWORD}\n")
-        assert shop.world.run(shop.node.command()[0], "--defaults-file", login, "undo", mistake, "--db-user", "ops",
-                              *APPLY, check=False).status == status
+        login = shop.world.file(
+            "login.cnf", f"[client]\nhost = {shop.node.address}\nuser = user{status}\npassword = {PASSWORD}\n"
+        )
+        assert (
+            shop.world.run(
+                shop.node.command()[0],
+                "--defaults-file",
+                login,
+                "undo",
+                mistake,
+                "--db-user",
+                "ops",
+                *APPLY,
+                check=False,
+            ).status
+            == status
+        )
         assert shop.column("SELECT DISTINCT a FROM orders") == [5 if status else 1]
 
 
 ODD_DEFAULTS = [
-    "sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH,TRADITIONAL'", "sql_select_limit = 1",
-    "autocommit = 0", "max_allowed_packet = 16384", "time_zone = '-09:30'", "sql_safe_updates = 1", "max_join_size = 10",
-    "foreign_key_checks = 0", "unique_checks = 0", "completion_type = 'RELEASE'", "binlog_row_image = 'MINIMAL'",
-    "binlog_format = 'STATEMENT'", "{isolation} = 'READ-UNCOMMITTED'", "{isolation} = 'SERIALIZABLE'",
-    "init_connect = 'SET NAMES latin1'", "group_concat_max_len = 4", "sql_auto_is_null = 1", "sql_quote_show_create = 0",
+    "sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH,TRADITIONAL'",
+    "sql_select_limit = 1",
+    "autocommit = 0",
+    "max_allowed_packet = 16384",
+    "time_zone = '-09:30'",
+    "sql_safe_updates = 1",
+    "max_join_size = 10",
+    "foreign_key_checks = 0",
+    "unique_checks = 0",
+    "completion_type = 'RELEASE'",
+    "binlog_row_image = 'MINIMAL'",
+    "binlog_format = 'STATEMENT'",
+    "{isolation} = 'READ-UNCOMMITTED'",
+    "{isolation} = 'SERIALIZABLE'",
+    "init_connect = 'SET NAMES latin1'",
+    "group_concat_max_len = 4",
+    "sql_auto_is_null = 1",
+    "sql_quote_show_create = 0",
 ]
 
 
 @flavours(full=[*BOTH, MYSQL_5_7])
 def test_odd_defaults_of_the_server_do_not_change_the_result(shop):
     recreate_ops(shop, printed_grants(shop))  # init_connect does not run for an administrator
-    shop.sql("CREATE TABLE `a \"b` (`k``` CHAR(9) PRIMARY KEY, t TIMESTAMP NULL, d DATE, c CHAR(9), v VARCHAR(300)); "
-             "SET sql_mode = ''; INSERT INTO `a \"b` VALUES " + ",".join(
-                 f"('é\\\\{n}', '2020-01-01', '0000-00-00', '', REPEAT('\\\\', 300))" for n in range(200)))
-    mistake = ("BEGIN; UPDATE `a \"b` SET t = '2021-01-01', d = '2021-01-01', c = 'é\\'', v = ''; "
-               "DELETE FROM `a \"b` LIMIT 50; INSERT INTO orders (id) VALUES (0), (6); COMMIT")
+    shop.sql(
+        'CREATE TABLE `a "b` (`k``` CHAR(9) PRIMARY KEY, t TIMESTAMP NULL, d DATE, c CHAR(9), v VARCHAR(300)); '
+        "SET sql_mode = ''; INSERT INTO `a \"b` VALUES "
+        + ",".join(f"('é\\\\{n}', '2020-01-01', '0000-00-00', '', REPEAT('\\\\', 300))" for n in range(200))
+    )
+    mistake = (
+        "BEGIN; UPDATE `a \"b` SET t = '2021-01-01', d = '2021-01-01', c = 'é\\'', v = ''; "
+        'DELETE FROM `a "b` LIMIT 50; INSERT INTO orders (id) VALUES (0), (6); COMMIT'
+    )
     before, wrong = shop.source.content(), []
     for setting in ODD_DEFAULTS + ["sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'"] * shop.is_mariadb:
         setting = setting.format(isolation="tx_isolation" if shop.source.has_old_words else "transaction_isolation")
@@ -975,8 +1186,11 @@ def test_odd_defaults_of_the_server_do_not_change_the_result(shop):
             gtid = shop.commit(mistake)
             with shop.source.connect() as admin:
                 admin.sql(f"SET @usual = @@GLOBAL.{name}; SET GLOBAL {setting}")
-                result = shop.world.run(*shop.command(gtid, *(["--sql"] if by_sql else [*APPLY, "--format", "json"])),
-                                        check=False, quiet=True)
+                result = shop.world.run(
+                    *shop.command(gtid, *(["--sql"] if by_sql else [*APPLY, "--format", "json"])),
+                    check=False,
+                    quiet=True,
+                )
                 if by_sql and not result.status:
                     result = shop.run_script(result.out, check=False, quiet=True)
                 admin.sql(f"SET GLOBAL {name} = @usual")
@@ -990,20 +1204,30 @@ def test_odd_defaults_of_the_server_do_not_change_the_result(shop):
 
 # ---- size
 
+
 @pytest.mark.alone
 @pytest.mark.timeout(1200)
 @flavours(soak=BOTH)
 def test_the_undo_of_a_million_rows_needs_little_memory_and_time(world):
     redo = "--innodb-log-file-size=1G" if world.flavour == MARIADB else "--innodb-redo-log-capacity=1G"
     shop = Shop(world, orders=1000, options=["--innodb-buffer-pool-size=1G", redo])
-    shop.sql("CREATE TABLE big (id INT PRIMARY KEY, status VARCHAR(20), customer INT, filler VARCHAR(200), KEY (customer))")
+    shop.sql(
+        "CREATE TABLE big (id INT PRIMARY KEY, status VARCHAR(20), customer INT, filler VARCHAR(200), KEY (customer))"
+    )
     for part in range(10):
-        shop.sql("INSERT INTO big SELECT a.id * 1000 + b.id, 'new', b.id, REPEAT('x', 180) FROM orders a STRAIGHT_JOIN "
-                 f"orders b WHERE a.id BETWEEN {part * 100 + 1} AND {part * 100 + 100}")
+        shop.sql(
+            "INSERT INTO big SELECT a.id * 1000 + b.id, 'new', b.id, REPEAT('x', 180) FROM orders a STRAIGHT_JOIN "
+            f"orders b WHERE a.id BETWEEN {part * 100 + 1} AND {part * 100 + 100}"
+        )
 
     def wait_for_node():
-        wait_until(lambda: [(file.name, file.stat().st_size) for file in shop.node.binlogs()[-1:]]
-                   == [(file.name, file.stat().st_size) for file in shop.source.binlogs()[-1:]], 300)
+        wait_until(
+            lambda: (
+                [(file.name, file.stat().st_size) for file in shop.node.binlogs()[-1:]]
+                == [(file.name, file.stat().st_size) for file in shop.source.binlogs()[-1:]]
+            ),
+            300,
+        )
 
     wait_for_node()
     began = now()
@@ -1018,8 +1242,10 @@ def test_the_undo_of_a_million_rows_needs_little_memory_and_time(world):
         megabytes = int(peak[1]) / 1024 if peak else megabytes
         time.sleep(0.02)
     seconds = now() - began
-    print(f"the mistake: {mistake_seconds:.1f} s; the undo: {seconds:.1f} s, {seconds / mistake_seconds:.1f} times as "
-          f"long, with {megabytes:.0f} MB")
+    print(
+        f"the mistake: {mistake_seconds:.1f} s; the undo: {seconds:.1f} s, {seconds / mistake_seconds:.1f} times as "
+        f"long, with {megabytes:.0f} MB"
+    )
     assert report_of(process)["ok"]
     assert shop.sql("SELECT status, COUNT(*) FROM big GROUP BY 1") == [("new", 1_000_000)]
     assert 0 < megabytes < 256 and seconds <= limit(5 * mistake_seconds)
@@ -1035,6 +1261,8 @@ def test_many_rows_with_the_same_keys_in_two_tables_are_undone(world):
 @flavours(full=MARIADB, soak=MYSQL)
 def test_many_rows_with_composite_keys_are_undone(world):
     shop = Shop(world, orders=900)
-    shop.sql("CREATE TABLE items (id INT, line INT, item INT, PRIMARY KEY (id, line), UNIQUE (id, item)); "
-             "INSERT INTO items SELECT a.id, b.id, b.id FROM orders a, orders b WHERE b.id < 4")
+    shop.sql(
+        "CREATE TABLE items (id INT, line INT, item INT, PRIMARY KEY (id, line), UNIQUE (id, item)); "
+        "INSERT INTO items SELECT a.id, b.id, b.id FROM orders a, orders b WHERE b.id < 4"
+    )
     shop.check_undone("UPDATE items SET item = item + 10")

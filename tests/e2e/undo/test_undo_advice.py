@@ -1,4 +1,5 @@
 """The restore command that a refused undo prints. backup/test_restore_table.py runs such commands."""
+
 import shlex
 
 from harness import BOTH, MARIADB, MYSQL_8_4, flavours
@@ -19,12 +20,14 @@ def advice(shop, gtid, *words):
 def test_the_advice_names_every_level_of_cascades(world):
     shop = Shop(world)
     shop.sql("CREATE DATABASE crm")
-    for child, parent, rule in [("shop.items", "shop.orders", "DELETE CASCADE"),
-                                ("crm.notes", "shop.items", "DELETE CASCADE"),
-                                ("crm.calls", "crm.notes", "DELETE SET NULL"),
-                                ("shop.follows_null", "crm.calls", "UPDATE CASCADE"),
-                                ("shop.spared", "crm.calls", "DELETE CASCADE"),
-                                ("shop.restricts", "shop.orders", "DELETE RESTRICT")]:
+    for child, parent, rule in [
+        ("shop.items", "shop.orders", "DELETE CASCADE"),
+        ("crm.notes", "shop.items", "DELETE CASCADE"),
+        ("crm.calls", "crm.notes", "DELETE SET NULL"),
+        ("shop.follows_null", "crm.calls", "UPDATE CASCADE"),
+        ("shop.spared", "crm.calls", "DELETE CASCADE"),
+        ("shop.restricts", "shop.orders", "DELETE RESTRICT"),
+    ]:
         shop.sql(f"CREATE TABLE {child} (id INT UNIQUE, FOREIGN KEY (id) REFERENCES {parent} (id) ON {rule})")
     shop.sql("ALTER TABLE items ADD up INT, ADD FOREIGN KEY (up) REFERENCES items (id) ON DELETE CASCADE")
     mistake = shop.commit("DELETE FROM orders WHERE id = 1")
@@ -48,7 +51,12 @@ def test_the_advice_covers_the_whole_mistake(world):
     assert advice(shop, first, "--table", "orders") == ({"shop.orders"}, "shop.orders_restored")
     assert shop.undo(creation)["restore_command"] is None
 
-    for mistake in ["SET binlog_format = STATEMENT; DELETE FROM orders", "TRUNCATE orders", "ALTER TABLE orders DROP b",
-                    *["CREATE OR REPLACE TABLE orders (a INT)"] * shop.is_mariadb, "RENAME TABLE orders TO other"]:
+    for mistake in [
+        "SET binlog_format = STATEMENT; DELETE FROM orders",
+        "TRUNCATE orders",
+        "ALTER TABLE orders DROP b",
+        *["CREATE OR REPLACE TABLE orders (a INT)"] * shop.is_mariadb,
+        "RENAME TABLE orders TO other",
+    ]:
         assert advice(shop, shop.commit(mistake)) == ({"shop.orders"}, "shop.orders_restored")
     assert advice(shop, shop.commit("DROP DATABASE shop")) == ({"shop.*"}, "shop_restored")

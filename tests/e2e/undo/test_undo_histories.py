@@ -2,6 +2,7 @@
 
 A history that fails is printed as SQL. HOLDFAST_SEED=7 plays that history alone, and HOLDFAST_SEED=100-199 these.
 """
+
 import collections
 import os
 import time
@@ -23,8 +24,11 @@ class Trial:
         self.words = [transaction.gtid for transaction in history.mistakes]
         self.rng.shuffle(self.words)
         self.tables, self.ignored = None, []
-        touched = [table for table in history.all_tables
-                   if any(change.table is table for mistake in history.mistakes for change in mistake.changes)]
+        touched = [
+            table
+            for table in history.all_tables
+            if any(change.table is table for mistake in history.mistakes for change in mistake.changes)
+        ]
         if len(touched) > 1 and self.rng.random() < 0.3:
             self.tables = self.rng.sample(touched, len(touched) - 1)
             self.words += ["--table", ",".join(f"{history.database}.{table}" for table in self.tables)]
@@ -87,12 +91,15 @@ class Trial:
 
     def read_conflict(self, conflict):
         """Returns the table, and the key as in a snapshot. The server reads the literals."""
-        table = next(table for table in self.history.all_tables if conflict["table"] == f"{self.history.database}.{table}")
+        table = next(
+            table for table in self.history.all_tables if conflict["table"] == f"{self.history.database}.{table}"
+        )
         columns = ", ".join(f"{name} {table.columns[name].type.sql} NULL" for name in table.key)
         (key,) = self.history.session.sql(
             f"SET sql_log_bin = 0, time_zone = '+00:00'; CREATE TEMPORARY TABLE reported ({columns}); "
             f"INSERT INTO reported SET {conflict['key']}; SELECT {table.select(table.key)} FROM reported; "
-            "DROP TEMPORARY TABLE reported; SET sql_log_bin = 1")
+            "DROP TEMPORARY TABLE reported; SET sql_log_bin = 1"
+        )
         return table, tuple(map(as_text, key))
 
     def check_report(self, report):
@@ -107,8 +114,14 @@ class Trial:
         assert report["ok"] or report["refusal"], report["error"]
         expected = model.conflicts
         for conflict, (table, key) in zip(report["conflicts"], reported):
-            rows = sorted((row for row in expected if row.table is table and key in row.keys
-                           and conflict["reason"] in row.reasons), key=lambda row: row.keys.index(key))
+            rows = sorted(
+                (
+                    row
+                    for row in expected
+                    if row.table is table and key in row.keys and conflict["reason"] in row.reasons
+                ),
+                key=lambda row: row.keys.index(key),
+            )
             assert rows, f"the model has no such conflict: {conflict}"
             assert conflict["gtid"] in rows[0].causes, f"wrong cause: {conflict}"
             expected.remove(rows[0])
@@ -119,12 +132,24 @@ class Trial:
         assert report["transactions"] == len(self.history.mistakes) or self.tables
 
         if all(len(row.changes) == 1 for row in model.rows) and not self.ignored:
-            counts = collections.Counter((f"{self.history.database}.{row.table}", {
-                "restore": "update" if row.old and row.new else "insert" if row.old else "delete",
-                "done": "done", "conflict": "conflicts"}[row.verdict]) for row in model.rows
-                if row.verdict != "restore" or report["dry_run"] or not stopped)
-            assert counts == {(table["table"], name): count for table in report["tables"]
-                              for name, count in table.items() if name != "table" and count}
+            counts = collections.Counter(
+                (
+                    f"{self.history.database}.{row.table}",
+                    {
+                        "restore": "update" if row.old and row.new else "insert" if row.old else "delete",
+                        "done": "done",
+                        "conflict": "conflicts",
+                    }[row.verdict],
+                )
+                for row in model.rows
+                if row.verdict != "restore" or report["dry_run"] or not stopped
+            )
+            assert counts == {
+                (table["table"], name): count
+                for table in report["tables"]
+                for name, count in table.items()
+                if name != "table" and count
+            }
         return model
 
     # ---- the tables
@@ -141,16 +166,24 @@ class Trial:
                 if row and len(row.changes) > 1 and any(not change.after for change in row.changes):
                     # Deleted, and also updated or inserted: the rules for an insert or for an update may hold.
                     for name in {table.stamp, *self.ignored} & set(actual):
-                        if actual[name] in [PRESENT_TIME, *(change.before[name] for change in row.changes if change.before)]:
+                        if actual[name] in [
+                            PRESENT_TIME,
+                            *(change.before[name] for change in row.changes if change.before),
+                        ]:
                             actual[name] = values[name]
-                wrong = {name: (actual[name][:80], value[:80]) for name, value in values.items() if actual[name] != value}
+                wrong = {
+                    name: (actual[name][:80], value[:80]) for name, value in values.items() if actual[name] != value
+                }
                 assert not wrong, f"{table}, tag {values['tag']}: (is, should be) {wrong}"
 
     def is_since(self, table, row, began):
         """A DATETIME has the time of the server's zone, and a snapshot shows a TIMESTAMP in UTC."""
         zone = "@@GLOBAL.time_zone" if "DATETIME" in table.columns[table.stamp].type.sql else "'+00:00'"
-        return began - 1 <= self.history.session.value(
-            f"SET time_zone = {zone}; SELECT UNIX_TIMESTAMP({row[table.stamp]})") <= time.time() + 1
+        return (
+            began - 1
+            <= self.history.session.value(f"SET time_zone = {zone}; SELECT UNIX_TIMESTAMP({row[table.stamp]})")
+            <= time.time() + 1
+        )
 
     def check_copies(self):
         """The replica equals the source. On both, generated columns and their indexes fit the other columns."""
@@ -160,8 +193,9 @@ class Trial:
             for session in (self.history.session, replica):
                 for table in self.history.tables:
                     for name, expression in table.generated.items():
-                        assert sorted(session.sql(f"SELECT {name} FROM {table}")) == \
-                            sorted(session.sql(f"SELECT {expression} FROM {table}")), f"{table}.{name} is stale"
+                        assert sorted(session.sql(f"SELECT {name} FROM {table}")) == sorted(
+                            session.sql(f"SELECT {expression} FROM {table}")
+                        ), f"{table}.{name} is stale"
                     if table.generated:
                         assert session.sql(f"CHECK TABLE {table}")[-1][-1] == "OK"
 
@@ -190,7 +224,9 @@ class Trial:
 
     def check_undo_of_undo(self, gtids, model, before):
         def without_stamps(snapshot):
-            return {table: {tag: {**row, "stamp": None} for tag, row in rows.items()} for table, rows in snapshot.items()}
+            return {
+                table: {tag: {**row, "stamp": None} for tag, row in rows.items()} for table, rows in snapshot.items()
+            }
 
         report = self.undo(*gtids, "--apply", "--yes")
         if report["refusal"] == "cascade" and not self.site.logs_cascades:

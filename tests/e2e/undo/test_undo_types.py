@@ -1,5 +1,6 @@
 """`holdfast undo` and the types of columns: a value in the binlog equals the one in the table, and the columns of a
 table are taken for those of the binlog if, and only if, they are."""
+
 import json
 
 from harness import ALL, BOTH, MARIADB, MARIADB_11, MYSQL, MYSQL_8_0, flavours
@@ -66,8 +67,14 @@ def test_hidden_columns_are_no_change_of_a_table(world):
 def test_each_fact_of_the_binlog_is_compared_with_the_table(world):
     log = Log(world)
     log.metadata("FULL")
-    changes = [("INT", "d INT"), ("INT", "c INT UNSIGNED"), ("TEXT", "c TEXT COLLATE utf8mb4_bin"),
-               ("ENUM('a', 'b')", "c ENUM('b', 'a')"), ("SET('a')", "c SET('a', 'b')"), ("ENUM('a')", "c ENUM('a') CHARSET latin1")]
+    changes = [
+        ("INT", "d INT"),
+        ("INT", "c INT UNSIGNED"),
+        ("TEXT", "c TEXT COLLATE utf8mb4_bin"),
+        ("ENUM('a', 'b')", "c ENUM('b', 'a')"),
+        ("SET('a')", "c SET('a', 'b')"),
+        ("ENUM('a')", "c ENUM('a') CHARSET latin1"),
+    ]
     changes += [("TEXT", "c TEXT COMPRESSED")] * log.source.is_mariadb
     for i, (old, new) in enumerate(changes):
         gtid = log.commit(f"CREATE TABLE t{i} (id INT PRIMARY KEY, c {old}); INSERT INTO t{i} VALUES (1, 1)")

@@ -1,4 +1,5 @@
 """holdfast verify finds every planted difference while clients write, and reports nothing else."""
+
 import random
 import signal
 import threading
@@ -26,14 +27,18 @@ def gaps(report):
 
 def rows_found(report):
     assert report["complete"] and not gaps(report), report["not_compared"]
-    return sorted((found["object"].split("`")[3], found["key"] or "") for found in report["differences"] if found["is_row"])
+    return sorted(
+        (found["object"].split("`")[3], found["key"] or "") for found in report["differences"] if found["is_row"]
+    )
 
 
 def fill(server, table, rows, values="n"):
     digits = " UNION ".join(f"SELECT {n} AS d" for n in range(10))
     places = range(len(str(rows - 1)))
-    server.sql(f"USE hf_load; INSERT INTO {table} SELECT {values} FROM (SELECT {' + '.join(f'p{p}.d * {10 ** p}' for p in places)} AS n "
-               f"FROM {', '.join(f'({digits}) p{p}' for p in places)}) numbers WHERE n < {rows} ORDER BY n")
+    server.sql(
+        f"USE hf_load; INSERT INTO {table} SELECT {values} FROM (SELECT {' + '.join(f'p{p}.d * {10**p}' for p in places)} AS n "
+        f"FROM {', '.join(f'({digits}) p{p}' for p in places)}) numbers WHERE n < {rows} ORDER BY n"
+    )
 
 
 def stop(clients, slowest=2):
@@ -48,10 +53,13 @@ def plant_in_every_type(source, replica):
     """Row i of a table differs in column i. Returns the rows."""
     columns, planted = all_columns(random.Random(1), source.flavour), []
     for at in range(0, len(columns), 20):
-        table, group = f"types{at}", columns[at:at + 20]
-        source.sql(f"{LOOSE}; USE hf_load; CREATE TABLE {table} (id INT PRIMARY KEY, busy INT, "
-                   + ", ".join(f"c{i} {column.type}" for i, column in enumerate(group)) + f") CHARSET utf8mb4; INSERT INTO {table} VALUES "
-                   + ", ".join(f"({row}, 0, {', '.join(str(column.random()) for column in group)})" for row in range(30)))
+        table, group = f"types{at}", columns[at : at + 20]
+        source.sql(
+            f"{LOOSE}; USE hf_load; CREATE TABLE {table} (id INT PRIMARY KEY, busy INT, "
+            + ", ".join(f"c{i} {column.type}" for i, column in enumerate(group))
+            + f") CHARSET utf8mb4; INSERT INTO {table} VALUES "
+            + ", ".join(f"({row}, 0, {', '.join(str(column.random()) for column in group)})" for row in range(30))
+        )
         replica.catch_up(source)
         for i, column in enumerate(group):
             read = f"SELECT {selected(column, f'c{i}')} FROM hf_load.{table} WHERE id = {i}"
@@ -90,8 +98,15 @@ def test_200_planted_differences_are_found_under_load(protected):
         CREATE TABLE child (id INT PRIMARY KEY, parent INT, v INT, FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE);
         CREATE TABLE defined (a INT DEFAULT 1, b INT, KEY by_a (a)); CREATE VIEW v AS SELECT a FROM defined; CREATE USER clerk;
         CREATE PROCEDURE p() BEGIN END; CREATE TRIGGER g BEFORE DELETE ON defined FOR EACH ROW BEGIN END""")
-    for table, rows, values in [("big", 50000, "n * 2, 0"), ("hot", 10, "n, 0, 0"), ("no_key", 5000, "n DIV 2, 0"), ("hot_no_key", 5, "n, 0"),
-                                ("plain", 3000, "n, 0"), ("parent", 10, "n"), ("child", 10, "n, n, 0")]:
+    for table, rows, values in [
+        ("big", 50000, "n * 2, 0"),
+        ("hot", 10, "n, 0, 0"),
+        ("no_key", 5000, "n DIV 2, 0"),
+        ("hot_no_key", 5, "n, 0"),
+        ("plain", 3000, "n, 0"),
+        ("parent", 10, "n"),
+        ("child", 10, "n, n, 0"),
+    ]:
         fill(source, table, rows, values)
     replica.catch_up(source)
 
@@ -100,7 +115,7 @@ def test_200_planted_differences_are_found_under_load(protected):
         planted.extend((table, "" if "no_key" in table else f"id = {n}") for n in ids)
 
     plant("big", "DELETE FROM {} WHERE id = {}", [0, 1998, 2000, 99998, *range(4004, 99000, 8000)])
-    plant("big", "INSERT INTO {} VALUES ({}, 0)", [-5, 1999, 2 ** 31 - 1, *range(1, 99000, 8000)])
+    plant("big", "INSERT INTO {} VALUES ({}, 0)", [-5, 1999, 2**31 - 1, *range(1, 99000, 8000)])
     for table, ids in ("hot", range(0, 10, 2)), ("plain", range(0, 3000, 700)), ("child", [3, 4]):
         plant(table, "UPDATE {} SET v = 1 WHERE id = {}", ids)
     plant("no_key", "DELETE FROM {} WHERE a = {} LIMIT 1", range(0, 2500, 500))
@@ -109,25 +124,44 @@ def test_200_planted_differences_are_found_under_load(protected):
     replica.locally("USE hf_load;" + ";".join(DEFINITIONS))
     assert len(planted) + len(DEFINITIONS) >= 200
 
-    clients = [Repeating(source, *HOT),
-               Repeating(source, "UPDATE big SET v = {n} WHERE id = ({n} * 7919 MOD 9999) * 10 + 6", "INSERT INTO no_key VALUES ({n}, 1)",
-                         "UPDATE hot_no_key SET n = {n} WHERE a = 0", "UPDATE types0 SET busy = {n} WHERE id >= 20",
-                         "INSERT INTO plain VALUES ({n}, 0)", "INSERT INTO parent VALUES ({n})", "INSERT INTO child VALUES ({n}, {n}, 0)",
-                         "DELETE FROM parent WHERE id = {n}", "DO SLEEP(0.02)")]
+    clients = [
+        Repeating(source, *HOT),
+        Repeating(
+            source,
+            "UPDATE big SET v = {n} WHERE id = ({n} * 7919 MOD 9999) * 10 + 6",
+            "INSERT INTO no_key VALUES ({n}, 1)",
+            "UPDATE hot_no_key SET n = {n} WHERE a = 0",
+            "UPDATE types0 SET busy = {n} WHERE id >= 20",
+            "INSERT INTO plain VALUES ({n}, 0)",
+            "INSERT INTO parent VALUES ({n})",
+            "INSERT INTO child VALUES ({n}, {n}, 0)",
+            "DELETE FROM parent WHERE id = {n}",
+            "DO SLEEP(0.02)",
+        ),
+    ]
     report = verify(protected, replica)
     stop(clients)
     assert rows_found(report) == sorted(planted)
-    assert sorted(found["object"] for found in report["differences"] if not found["is_row"]) == sorted(DEFINITIONS.values())
+    assert sorted(found["object"] for found in report["differences"] if not found["is_row"]) == sorted(
+        DEFINITIONS.values()
+    )
     assert all(found["source"] != found["replica"] for found in report["differences"])
     protected.world.note(len(report["differences"]), "differences")
 
 
 KEYS = {  # a column of a key, and its value in row n
-    "BIGINT UNSIGNED": "18446744073709551615 - n", "INT ZEROFILL": "n", "DECIMAL(30,4)": "(n - 700) * 1234567890123456.0001",
-    "VARCHAR(20) CHARSET utf8mb4": "CONCAT(ELT(n % 4 + 1, 'a', 'Ä', '😀', ''''), n, ' ')", "CHAR(9) CHARSET latin1": "IF(n, CONCAT('ü', n), '')",
-    "CHAR(9) CHARSET utf16": "n", "BINARY(6)": "CHAR(65536 + n * 97)", "VARBINARY(9)": "CONCAT(x'00ff', n)",
-    "DATE": "ELT(LEAST(n, 2) + 1, '0000-00-00', '2001-02-31', '2000-01-01' + INTERVAL n DAY)", "TIME(2)": "SEC_TO_TIME((n - 700) / 4)",
-    "TIMESTAMP(6) DEFAULT '2020-01-01'": "FROM_UNIXTIME(1700000000.5 + n)", "DOUBLE": "n / 7e0",
+    "BIGINT UNSIGNED": "18446744073709551615 - n",
+    "INT ZEROFILL": "n",
+    "DECIMAL(30,4)": "(n - 700) * 1234567890123456.0001",
+    "VARCHAR(20) CHARSET utf8mb4": "CONCAT(ELT(n % 4 + 1, 'a', 'Ä', '😀', ''''), n, ' ')",
+    "CHAR(9) CHARSET latin1": "IF(n, CONCAT('ü', n), '')",
+    "CHAR(9) CHARSET utf16": "n",
+    "BINARY(6)": "CHAR(65536 + n * 97)",
+    "VARBINARY(9)": "CONCAT(x'00ff', n)",
+    "DATE": "ELT(LEAST(n, 2) + 1, '0000-00-00', '2001-02-31', '2000-01-01' + INTERVAL n DAY)",
+    "TIME(2)": "SEC_TO_TIME((n - 700) / 4)",
+    "TIMESTAMP(6) DEFAULT '2020-01-01'": "FROM_UNIXTIME(1700000000.5 + n)",
+    "DOUBLE": "n / 7e0",
 }
 MARIADB_KEYS = {"UUID": "CONCAT(LEFT(MD5(n), 12), '10008', RIGHT(MD5(n), 15))", "INET6": "UNHEX(MD5(n))"}
 
@@ -138,11 +172,14 @@ def test_every_kind_of_key_is_walked_completely(protected):
     keys = {**KEYS, **(MARIADB_KEYS if source.is_mariadb else {})}
     tables = [(f"k {type_}, n INT, v INT, PRIMARY KEY (k)", value) for type_, value in keys.items()] + [
         ("a YEAR, b CHAR(3), c INT, n INT, v INT, PRIMARY KEY (a, b DESC, c)", "n % 3 + 2000, n % 7, n"),
-        ("k INT NOT NULL, n INT, v INT, UNIQUE KEY a (n), UNIQUE KEY b (k)", "-n")]
+        ("k INT NOT NULL, n INT, v INT, UNIQUE KEY a (n), UNIQUE KEY b (k)", "-n"),
+    ]
     source.sql("CREATE TABLE hf_load.numbers (n INT PRIMARY KEY)")
     fill(source, "numbers", 3500)
     for i, (columns, values) in enumerate(tables):
-        source.sql(f"{LOOSE}; USE hf_load; CREATE TABLE k{i} ({columns}); INSERT INTO k{i} SELECT {values}, n, 0 FROM numbers")
+        source.sql(
+            f"{LOOSE}; USE hf_load; CREATE TABLE k{i} ({columns}); INSERT INTO k{i} SELECT {values}, n, 0 FROM numbers"
+        )
         replica.catch_up(source)
         replica.locally(f"{LOOSE}; DELETE FROM hf_load.k{i} WHERE n % 500 < 2")
         report = verify(protected, replica, "--table", f"hf_load.k{i}")
@@ -152,16 +189,21 @@ def test_every_kind_of_key_is_walked_completely(protected):
 @flavours(default=MYSQL, full=BOTH)
 def test_both_versions_are_printed(protected):
     source, replica = protected.source, protected.heir
-    source.sql("USE hf_load; CREATE TABLE pay (id INT PRIMARY KEY, amount DECIMAL(6,2), note TEXT);"
-               "INSERT INTO pay VALUES (1, 4.99, ''), (2, 4.99, 'a,b')")
+    source.sql(
+        "USE hf_load; CREATE TABLE pay (id INT PRIMARY KEY, amount DECIMAL(6,2), note TEXT);"
+        "INSERT INTO pay VALUES (1, 4.99, ''), (2, 4.99, 'a,b')"
+    )
     replica.catch_up(source)
     source.locally("USE hf_load; UPDATE pay SET amount = 999 WHERE id = 1; INSERT INTO pay VALUES (3, 1, 'a\x1b[2J')")
     replica.locally("USE hf_load; UPDATE pay SET note = NULL WHERE id = 2; INSERT INTO pay VALUES (4, 0, '')")
 
     found = [(row["key"], row["source"], row["replica"]) for row in verify(protected, replica)["differences"]]
-    assert found == [("id = 1", "amount = 999.00", "amount = 4.99"), ("id = 2", "note = 'a,b'", "note = NULL"),
-                     ("id = 3", "id = 3, amount = 1.00, note = 'a\x1b[2J'", None),
-                     ("id = 4", None, "id = 4, amount = 0.00, note = ''")]
+    assert found == [
+        ("id = 1", "amount = 999.00", "amount = 4.99"),
+        ("id = 2", "note = 'a,b'", "note = NULL"),
+        ("id = 3", "id = 3, amount = 1.00, note = 'a\x1b[2J'", None),
+        ("id = 4", None, "id = 4, amount = 0.00, note = ''"),
+    ]
     said = protected.cluster.holdfast(*verify_words(protected, replica), check=False).text
     assert "amount = 999.00" in said and "amount = 4.99" in said and "\x1b" not in said
     protected.world.note(said)
@@ -170,8 +212,10 @@ def test_both_versions_are_printed(protected):
 @flavours(full=MYSQL, soak=BOTH)
 def test_what_each_server_has_for_itself_is_no_difference(protected):
     source, replica = protected.source, protected.heir
-    source.sql("USE hf_load; CREATE TABLE cache (id INT) ENGINE=MEMORY; CREATE TABLE counted (id INT AUTO_INCREMENT PRIMARY KEY);"
-               "BEGIN; INSERT INTO counted VALUES (500); ROLLBACK; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 1")
+    source.sql(
+        "USE hf_load; CREATE TABLE cache (id INT) ENGINE=MEMORY; CREATE TABLE counted (id INT AUTO_INCREMENT PRIMARY KEY);"
+        "BEGIN; INSERT INTO counted VALUES (500); ROLLBACK; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 1"
+    )
     replica.catch_up(source)
     replica.locally("INSERT INTO hf_load.cache VALUES (1); CREATE USER backup@localhost")
     before = [server.gtids() for server in protected.servers[:2]]
@@ -203,6 +247,7 @@ def test_a_row_that_changes_between_all_reads_is_not_reported(world):
         return topology.cables[server].hold(1, matching="CRC32.*FORCE INDEX", user="ops")
 
     for way, statement in FLIPS.items():
+
         def flip(v):
             source.sql(f"USE hf_load; SET foreign_key_checks = {int(way == 'cascade')}; {statement.format(v=v)}")
             replica.catch_up(source)
@@ -222,12 +267,31 @@ def test_a_row_that_changes_between_all_reads_is_not_reported(world):
         flip(0)
 
 
-CHURN = [HOT,
-         ["UPDATE big SET v = {n} WHERE id = {n} * 7919 MOD 20000", "INSERT INTO no_key VALUES ({n})", "DELETE FROM no_key WHERE a < {n} - 20",
-          "REPLACE INTO plain VALUES ({n} MOD 3, {n})", "UPDATE toggle SET v = 1 - v", "DO SLEEP(0.01)"],
-         ["INSERT INTO altered (id) VALUES ({n})", "ALTER TABLE altered ADD j INT DEFAULT {n}", "TRUNCATE altered", "ALTER TABLE altered DROP j",
-          "CREATE TABLE brief (i INT)", "INSERT INTO brief VALUES (1)", "DO SLEEP(0.05)", "DROP TABLE brief", "CREATE DATABASE brief",
-          "RENAME TABLE one TO swap, two TO one, swap TO two", "DROP DATABASE brief", "DO SLEEP(0.05)"]]
+CHURN = [
+    HOT,
+    [
+        "UPDATE big SET v = {n} WHERE id = {n} * 7919 MOD 20000",
+        "INSERT INTO no_key VALUES ({n})",
+        "DELETE FROM no_key WHERE a < {n} - 20",
+        "REPLACE INTO plain VALUES ({n} MOD 3, {n})",
+        "UPDATE toggle SET v = 1 - v",
+        "DO SLEEP(0.01)",
+    ],
+    [
+        "INSERT INTO altered (id) VALUES ({n})",
+        "ALTER TABLE altered ADD j INT DEFAULT {n}",
+        "TRUNCATE altered",
+        "ALTER TABLE altered DROP j",
+        "CREATE TABLE brief (i INT)",
+        "INSERT INTO brief VALUES (1)",
+        "DO SLEEP(0.05)",
+        "DROP TABLE brief",
+        "CREATE DATABASE brief",
+        "RENAME TABLE one TO swap, two TO one, swap TO two",
+        "DROP DATABASE brief",
+        "DO SLEEP(0.05)",
+    ],
+]
 
 
 @flavours(full=MARIADB, soak=MANAGEABLE)
@@ -288,7 +352,9 @@ def test_writers_and_the_applier_continue_if_verify_dies_while_it_holds_a_lock(w
     replica.locally("UPDATE hf_load.hot SET v = 1")
     client = Repeating(source, *HOT)
     held = topology.cables[replica].hold(1, matching="CONSISTENT SNAPSHOT", user="ops")
-    process = world.start(*topology.cluster.any().command(*verify_words(topology, replica)), log=world.dir / "verify.log")
+    process = world.start(
+        *topology.cluster.any().command(*verify_words(topology, replica)), log=world.dir / "verify.log"
+    )
     wait_until(lambda: held.statement)
     process.signal(fate)
     held.release()

@@ -1,4 +1,5 @@
 """What the cluster stores of a comparison, how the leader repeats it, and what follows for a promotion."""
+
 import re
 import signal
 import subprocess
@@ -14,9 +15,11 @@ pytestmark = pytest.mark.background
 
 
 def create_shop(topology, doublings=0):
-    topology.source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY, total INT);"
-                        "CREATE TABLE cache LIKE orders; INSERT INTO orders VALUES (1, 499), (2, 499);"
-                        "INSERT INTO cache SELECT * FROM orders")
+    topology.source.sql(
+        "CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY, total INT);"
+        "CREATE TABLE cache LIKE orders; INSERT INTO orders VALUES (1, 499), (2, 499);"
+        "INSERT INTO cache SELECT * FROM orders"
+    )
     for n in range(doublings):
         topology.source.sql(f"INSERT INTO shop.orders SELECT id + {2 << n}, total FROM shop.orders")
     for replica in topology.heir, topology.third:
@@ -51,16 +54,21 @@ def verify_continuously(topology):
 
 
 def set_skipping(server, is_on):
-    server.sql(f"SET GLOBAL {'slave' if server.has_old_words else 'replica'}_exec_mode = {'IDEMPOTENT' if is_on else 'STRICT'}")
+    server.sql(
+        f"SET GLOBAL {'slave' if server.has_old_words else 'replica'}_exec_mode = {'IDEMPOTENT' if is_on else 'STRICT'}"
+    )
 
 
 def start_held_pass(topology, server):
     """The pass stores its place after `cache`, which differs. It then hangs in `orders` until its output is read."""
     drift(server, "cache")
     server.locally("UPDATE shop.orders SET total = 0")
-    process = topology.world.start(*topology.cluster.any().command(
-        "verify", server.address, "--rate", "100", "--max-rows", "9999", "--restart", "--db-user", "ops"),
-        log=subprocess.PIPE)
+    process = topology.world.start(
+        *topology.cluster.any().command(
+            "verify", server.address, "--rate", "100", "--max-rows", "9999", "--restart", "--db-user", "ops"
+        ),
+        log=subprocess.PIPE,
+    )
     wait_listed(topology, server, "differs")
     return process
 
@@ -109,9 +117,14 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     good.use_dump_programs()
     for server in old, good:
         wait_listed(topology, server, "differs")
-        topology.cluster.refused("loss_not_accepted", "replica", "add", server.address, "--replace", "--yes", "--db-user", "ops")
-    advice = {problem["command"] for problem in topology.cluster.json("status", check=False)["problems"]
-              if problem["kind"] in ("replica_differs", "server_refused")}
+        topology.cluster.refused(
+            "loss_not_accepted", "replica", "add", server.address, "--replace", "--yes", "--db-user", "ops"
+        )
+    advice = {
+        problem["command"]
+        for problem in topology.cluster.json("status", check=False)["problems"]
+        if problem["kind"] in ("replica_differs", "server_refused")
+    }
     assert len(advice) == 2 and "--replace" not in str(advice), advice
     for command in advice:
         said = topology.cluster.holdfast(*command.replace("USER", "ops").split()[1:], check=False).text
@@ -124,9 +137,21 @@ def test_the_good_copies_are_kept_if_a_drifted_candidate_was_promoted(topology):
     topology.ops("rejoin", old)
     assert verify(topology, old).status == 0
     assert (listed(topology, drifted), listed(topology, old)) == ("waived", "verified")
-    wait_for(lambda: drifted.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog%'"), 0)
-    rebuild = topology.world.background(topology.cluster.holdfast, "replica", "add", drifted.address, "--replace",
-                                        "--yes", "--accept-data-loss", "drift", "--db-user", "ops")
+    wait_for(
+        lambda: drifted.value("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog%'"), 0
+    )
+    rebuild = topology.world.background(
+        topology.cluster.holdfast,
+        "replica",
+        "add",
+        drifted.address,
+        "--replace",
+        "--yes",
+        "--accept-data-loss",
+        "drift",
+        "--db-user",
+        "ops",
+    )
     if not drifted.is_mariadb:  # CLONE shuts it down
         wait_until(lambda: not drifted.process.running, 100)
         drifted.start()
@@ -206,8 +231,9 @@ def test_the_guide_and_the_limits_of_a_waiver(topology):
         topology.cluster.refused("loss_not_accepted", "replica", "waive", heir.address)
         reader.follow(printed("replicas.md", "### Accept a difference"))
         assert verify(topology, heir).status == 1 and listed(topology, heir) == "waived"
-    topology.cluster.refused("data_differs", "replica", "add", third.address, "--replace",
-                             "--from", heir.address, "--db-user", "ops")
+    topology.cluster.refused(
+        "data_differs", "replica", "add", third.address, "--replace", "--from", heir.address, "--db-user", "ops"
+    )
 
     topology.switch(heir)  # now all others differ, and remain candidates
     verify(topology, third)
@@ -320,7 +346,9 @@ def test_a_difference_that_a_rejoin_finds_is_kept_and_can_be_waived(topology):
     old.start()
     topology.wait_state(old, "refused")
     old.use_dump_programs()
-    topology.cluster.refused("loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops")
+    topology.cluster.refused(
+        "loss_not_accepted", "replica", "add", old.address, "--replace", "--yes", "--db-user", "ops"
+    )
 
     topology.cluster.holdfast("replica", "waive", old.address, "--accept-data-loss", "only an index")
     topology.ops("rejoin", old)
@@ -335,9 +363,11 @@ def test_what_operators_do_on_each_server_does_not_end_failover(topology):
     create_shop(topology)
     for server in topology.servers:
         comment = "/* why */ -- it's late\n# very\n" * (server is source)
-        server.locally("USE shop; CREATE USER monitor IDENTIFIED BY 'Same-pass-1';"
-                       f"CREATE PROCEDURE p() BEGIN {comment} SELECT '# 1'; END;"
-                       f"CREATE TABLE checksums (chunk_index TEXT, this_crc INT); INSERT INTO checksums VALUES ('', {server.port})")
+        server.locally(
+            "USE shop; CREATE USER monitor IDENTIFIED BY 'Same-pass-1';"
+            f"CREATE PROCEDURE p() BEGIN {comment} SELECT '# 1'; END;"
+            f"CREATE TABLE checksums (chunk_index TEXT, this_crc INT); INSERT INTO checksums VALUES ('', {server.port})"
+        )
     source.sql("CREATE DEFINER = monitor PROCEDURE shop.Owned() BEGIN END")
     assert verify(topology, third).status == 0
     heir.locally("CREATE USER reports; GRANT SELECT ON shop.* TO reports")
