@@ -183,11 +183,10 @@ static void election_begin(struct cluster *c, uint64_t leader, struct duration d
     rio_leader_gone(c->rio);
     cluster_own_speed(c, &own);
     cluster_election_set_timeout(c, &own);
-    env_timer_start(
-        &e->timer,
-        time_add(time_add(time_add(due_in, duration_div(duration_mul(e->round_trip, 3), 2)),
-                          election_yield_time(c)),
-                 duration_mul(time_add(STEP_TIME, e->duration), election_rank(c, &own))));
+    struct duration first = time_add(due_in, duration_div(duration_mul(e->round_trip, 3), 2));
+    struct duration for_rank = duration_mul(time_add(STEP_TIME, e->duration),
+                                            election_rank(c, &own));
+    env_timer_start(&e->timer, time_add(time_add(first, for_rank), election_yield_time(c)));
 }
 
 void cluster_election_process_gone(struct cluster *c, uint64_t id)

@@ -82,7 +82,7 @@ static bool source_answers(const struct failover *f, const struct voters *voters
     bool answers = silence_is_watched(f) ? time_lt(silence_length(f), ANSWER_TIME)
                                          : link == LINK_DENIED;
     for (size_t i = 0; i < voters->n; i++) {
-        answers |= voters->infos[i].speed.silent_ms < (int)duration_s(ANSWER_TIME) * 1000;
+        answers |= voters->infos[i].speed.silent_ms < duration_ms(ANSWER_TIME);
     }
     return answers && !servers_source_is_unrecovered(failover_state(f));
 }

@@ -172,7 +172,7 @@ static void keep_all_for(const struct cluster_member_info *m, struct duration ti
         plan->why, sizeof plan->why,
         "node %llu at %.80s cannot be asked what its replicas need (%.100s); if it stays unreachable, it will be ignored in %llu s",
         (unsigned long long)m->id, m->address, m->up ? "it does not answer" : m->trouble,
-        (unsigned long long)duration_s(time_add(duration_whole_s(time_left), SECONDS(1))));
+        (unsigned long long)duration_s(time_left) + 1);
 }
 
 static void check_member(const struct control *control, const struct cluster_member_info *m,

@@ -212,9 +212,7 @@ static void feed_take_report(struct feed *f, struct guard_report now)
         feeds_notify_later(f->feeds);
     }
     if (volume_is_faulty(old->health) && volume_is_faulty(now.health)) {
-        now.faulty_ms =
-            duration_ms(time_add(MILLISECONDS(old->faulty_ms),
-                                 duration_whole_ms(env_since(f->feeds->loop, f->heard_at))));
+        now.faulty_ms = old->faulty_ms + duration_ms(env_since(f->feeds->loop, f->heard_at));
     }
     f->report = now;
     f->report.is_known = true;

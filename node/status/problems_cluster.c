@@ -118,7 +118,7 @@ static void find_sick_disk(const struct control *control, const struct cluster_m
             p,
             "Check the storage of that host; the node resumes when its disk does. Only if the disk is lost",
             "holdfast member replace %" PRIu64, m->id);
-    } else if (m->up && m->reported && m->speed.disk_us >= duration_ms(DISK_SLOW_TIME) * 1000) {
+    } else if (m->up && m->reported && m->speed.disk_us >= duration_us(DISK_SLOW_TIME)) {
         problem_advise(
             problem_add(list, PROBLEM_disk_slow, node.text,
                         "the disk of %s is slow: a write takes %" PRIu64 " ms", node.text,
