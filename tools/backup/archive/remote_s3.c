@@ -228,7 +228,7 @@ static CURLcode s3_perform(struct s3_request *q, const char *url, const struct b
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
     if (s3->ca_file) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, s3->ca_file);
-        curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
+        curl_easy_setopt(curl, CURLOPT_CAPATH, (const char *)nullptr);
     }
     if (strcmp(q->method, "PUT") == 0) {
         curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
