@@ -523,8 +523,9 @@ static void an_old_source_is_told_how_to_rejoin(void)
 static void a_lost_answer_lets_no_password_out(void)
 {
     static const char *const lost[] = {"SHOW ALARMS", "SHOW LOCAL SERVERS"};
-    for (size_t i = 0; i < 2; i++) {
-        const struct fake_answer answers[] = {{lost[i], "CLOSE"},
+    for (size_t i = 0; i < 4; i++) {
+        bool is_garbled = i >= 2;
+        const struct fake_answer answers[] = {{lost[i % 2], is_garbled ? "Other\n1" : "CLOSE"},
                                               {"SHOW LOGIN POLICY", "Known\tUses_pins\nno\tyes"}};
         struct fake_node cluster, server;
         fake_node_start(&cluster, answers, 2, false, nullptr);
@@ -532,7 +533,8 @@ static void a_lost_answer_lets_no_password_out(void)
         LOCAL_STR(target) = mem_printf("127.0.0.1:%u", server.port);
         struct ran r = cli_run("secret\n", "-S", cluster.socket, "check", target, "--db-user=ops",
                                nullptr);
-        EXPECT(r, 3, "", "the server closed the connection");
+        EXPECT(r, is_garbled ? 1 : 3, "",
+               is_garbled ? "cannot understand the node" : "the server closed the connection");
         cli_expect_log(&server, "");
         fake_node_stop(&server);
         fake_node_stop(&cluster);

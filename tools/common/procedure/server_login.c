@@ -68,15 +68,15 @@ static bool login_read_address(struct run *r, const char *option, const char *te
     return run_ok(r);
 }
 
-/* For a check that protects the password. If the node refuses the statement, there are no rows. A
- * lost answer fails the run, because it must not count as "nothing was found". */
+/* For a check that protects the password. If the node refuses the statement, there are no rows. Any
+ * other failure fails the run, because it must not count as "nothing was found". */
 static bool login_ask_node(struct run *r, const char *sql, struct result *rows)
 {
     int rv = node_try(r->node, sql, rows);
     if (rv == OUTCOME_UNREACHABLE) { /* another node of -h may answer */
         rv = node_try(r->node, sql, rows);
     }
-    return rv != OUTCOME_UNREACHABLE || run_fail_node(r, rv);
+    return !rv || r->node->error_number || run_fail_node(r, rv);
 }
 
 static bool login_has_alarm(struct run *r, const char *name)
