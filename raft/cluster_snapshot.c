@@ -35,7 +35,8 @@ constexpr int WAL_BLOCK = 4096;
 /* The leader keeps this many times as much for a member that is about to finish such a fetch, but
  * only in memory. At 100 MB/s, that gives the member five seconds to install its last snapshot. */
 constexpr int RETURNING_FACTOR = RETURNING_LOG_MAX / KEEP_BYTES;
-#define RENEW_MS 1000 /* time between two attempts to replace an outdated manifest */
+/* time between two attempts to replace an outdated manifest */
+constexpr struct duration RENEW_TIME = SECONDS(1);
 
 /* A sixteenth of SNAPSHOT_BYTES is not worth a snapshot: 1 MiB, or 256 small commits. The cluster
  * is quiet if its log needs longer for that than it would at QUIET_RATE: ten seconds. */
@@ -136,7 +137,7 @@ void cluster_snapshot_renew(struct cluster *c)
     struct snapshots *s = c->snapshots;
     struct instant now = env_now(c->loop);
     if (c->state->boundary != c->state->file.size || core_takes_snapshot(c->core) ||
-        cluster_change_is_open(c) || time_lt(now, time_add(s->renewed_at, SECONDS(1)))) {
+        cluster_change_is_open(c) || time_lt(now, time_add(s->renewed_at, RENEW_TIME))) {
         return;
     }
     /* Clients wait during a source change, and a snapshot would add its writes to that pause. */
