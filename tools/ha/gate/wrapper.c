@@ -205,9 +205,11 @@ static int wrapper_run_rebuild(void *arg)
 static int wrapper_await_gate(struct wrapper *w, pid_t gate)
 {
     struct gate_child rebuild = {};
+    LOCAL_PROCESS(process) = local_process_open(gate);
     int status = 0;
-    while (!process_wait(&gate, REQUEST_POLL_MS, &status)) {
-        if (!rebuild.pid && rebuild_is_requested(w->s)) {
+    while (!process_wait(&gate, 0, &status)) {
+        if (!local_process_has_ended(&process, REQUEST_POLL_MS) && !rebuild.pid &&
+            rebuild_is_requested(w->s)) {
             gate_child_start(&rebuild, "the rebuild",
                              &(struct process_options){.function = wrapper_run_rebuild, .arg = w});
         }
