@@ -525,7 +525,7 @@ static void a_lost_answer_lets_no_password_out(void)
     static const char *const lost[] = {"SHOW ALARMS", "SHOW LOCAL SERVERS"};
     for (size_t i = 0; i < 4; i++) {
         bool is_garbled = i >= 2;
-        const struct fake_answer answers[] = {{lost[i % 2], is_garbled ? "Other\n1" : "CLOSE"},
+        const struct fake_answer answers[] = {{lost[i % 2], is_garbled ? "ONLY Other\n1" : "CLOSE"},
                                               {"SHOW LOGIN POLICY", "Known\tUses_pins\nno\tyes"}};
         struct fake_node cluster, server;
         fake_node_start(&cluster, answers, 2, false, nullptr);
