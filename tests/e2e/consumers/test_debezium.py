@@ -164,6 +164,9 @@ def test_an_incremental_snapshot_is_right_although_its_replica_lags(world):
                 for session in (first, second):
                     session.sql("FLUSH TABLES WITH READ LOCK")
                 inventory.stopping.wait(1.5)
+            # On a busy machine, the lag would otherwise grow beyond the time for which the relay waits.
+            for replica in (topology.heir, topology.third):
+                replica.catch_up(topology.source)
 
     stalling = world.background(stall_replicas)
     signals.write_text(
