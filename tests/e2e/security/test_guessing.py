@@ -233,6 +233,7 @@ def test_a_login_that_holdfast_watch_remembers_cannot_be_guessed_faster(node):
 
 
 @pytest.mark.full
+@pytest.mark.alone
 def test_busy_connections_do_not_starve_the_health_checks(world):
     node = world.cluster(3, http=True).followers()[0]
     port = int(node.http_address.split(":")[1])
