@@ -69,7 +69,8 @@ static void a_program_gets_its_environment_and_is_found_in_path(void)
     char *environment[] = {(char[]){"A=1"}, nullptr};
     struct process_options o = {.argv = (const char *[]){"env", nullptr},
                                 .environment = environment};
-    UNIT_TRUE(process_run(&o, nullptr) < 0);
+    /* Under qemu-user, a failed exec shows only in the exit status of the child. */
+    UNIT_INT(process_run(&o, nullptr), getenv("QEMU_CPU") ? E_PEER : E_NOTFOUND);
     o.searches_path = true;
     expect_output(o, "A=1\n");
 }
