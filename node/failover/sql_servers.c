@@ -584,8 +584,10 @@ static void read_check(struct sql_call *call, struct server_change *change)
     if (!sql_read_public(call, "CONDITION", c->name, sizeof c->name)) {
         return;
     }
-    /* Version 0.4 may have stored the check one_domain, which `holdfast server clear` erases. */
-    if (!check_find(c->name) && strcmp(c->name, "one_domain") != 0) {
+    /* Version 0.4 may have stored the check one_domain, and 0.5 init_connect. `holdfast server
+     * clear` erases them. */
+    if (!check_find(c->name) && strcmp(c->name, "one_domain") != 0 &&
+        strcmp(c->name, "init_connect") != 0) {
         sql_fail(call, ERROR_invalid_argument, "unknown check '%s'", c->name);
     } else if (sql_take_word(call, "FOUND")) {
         read_findings(call, &c->found);

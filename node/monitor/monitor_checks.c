@@ -143,10 +143,11 @@ void monitor_begin_check(struct monitor *m)
     if (time_is_set(give_up_time) && time_lt(give_up_time, MILLISECONDS(m->running.least_ms))) {
         m->running.least_ms = duration_ms(give_up_time);
     }
-    /* The check demands REPLICATION MASTER ADMIN only while commits are protected. To give
-     * this privilege, an operator runs a GRANT. The GRANT waits for an ACK, and a source that is
+    /* The check demands administrative privileges only while commits are protected. To give
+     * them, an operator runs a GRANT. The GRANT waits for an ACK, and a source that is
      * not followed yet gets none. So nobody should be asked to run it without need. */
-    m->running.has_admin = m->running.has_admin && state_mode(state) != MODE_COPY;
+    m->running.protects = state_mode(state) != MODE_COPY;
+    m->running.is_followed = link.phase == SOURCE_STREAMING;
     m->link_since = link.since_wall;
     m->checking = true;
     monitor_mark_sent(m, MONITOR_CHECK);

@@ -1,6 +1,7 @@
 /* problem_list.c: builds and frees a list of problems; see problem_list.h. */
 #include "node/monitor/problem_list.h"
 
+#include "protocol/admin/own_accounts.h"
 #include "protocol/base/mem.h"
 
 #include <stdarg.h>
@@ -53,7 +54,9 @@ void problem_advise_on_check(struct problem *p, enum check_id check, const char 
 
 void problem_advise_on_setting(struct problem *p, const struct check_result *c, const char *source)
 {
-    if (c->statement[0]) {
+    if (c->needs_repair) {
+        problem_advise(p, "Give the source new accounts for the nodes", REPAIR_COMMAND);
+    } else if (c->statement[0]) {
         problem_advise(
             p, "Run this on the source, and correct its configuration if that sets the old value",
             "%s", c->statement);

@@ -98,7 +98,7 @@
     F(second_source, "it was replaced as the source, but is writable, and its commits do not wait for an ACK") \
     F(offline, "it stays offline until $1") \
     F(writable, "it is writable, but is not the source") \
-    F(writing_login, "its init_connect may write to the binlog") \
+    F(uses_reserve, "these accounts can take its last connection: $1. Revoke $2 from applications") \
     F(prepared_xa, "it has prepared XA transactions, which prevent a switchover") \
     F(persisted_read_only, "its persisted variables make it read-only at each start") \
     F(persisted_writable, "its persisted variables make it writable at each start, even if you fence it with read_only = ON") \

@@ -31,6 +31,12 @@ static bool grants_have_line(const struct result *grants, const char *verb, cons
     return false;
 }
 
+bool grants_allow_reserve(const struct result *grants, const struct dialect *dialect)
+{
+    return grants_allow(grants, dialect->reserve_privilege, "*.*") ||
+           (dialect->super_uses_reserve && grants_allow(grants, "SUPER", "*.*"));
+}
+
 bool grants_withhold(const struct result *grants, const char *privilege, const char *prefix)
 {
     return grants_have_line(grants, "REVOKE", privilege, prefix) ||

@@ -5,11 +5,14 @@
 #ifndef HOLDFAST_PROTOCOL_POLICY_GRANTS_H
 #define HOLDFAST_PROTOCOL_POLICY_GRANTS_H
 
+#include "protocol/dialect/dialect.h"
 #include "protocol/wire/result.h"
 
 /* Is the privilege granted on exactly this object, such as *.* or `shop`.*, and not denied
  * globally? ALL PRIVILEGES counts. `grants` may be NULL. */
 bool grants_allow(const struct result *grants, const char *privilege, const char *object);
+/* May the account log in while the server is at max_connections? */
+bool grants_allow_reserve(const struct result *grants, const struct dialect *dialect);
 /* Is it withheld on an object that begins with this text, or on a column of such an object? */
 bool grants_withhold(const struct result *grants, const char *privilege, const char *prefix);
 /* Finds a privilege that allows more than reading, locking and replicating, or that is unknown, and

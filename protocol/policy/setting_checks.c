@@ -10,6 +10,7 @@
 #include "protocol/base/buf.h"
 #include "protocol/base/check.h"
 #include "protocol/base/err.h"
+#include "protocol/base/mem.h"
 #include "protocol/policy/grants.h"
 #include "protocol/admin/own_accounts.h"
 
@@ -229,44 +230,59 @@ static void account_after(const char *statement, const char *before, char *accou
     snprintf(account, size, "%.*s", (int)n, to);
 }
 
+/* Makes the statement that corrects the cluster's account. The replicas do not have an account that
+ * Holdfast has made for this server. And a statement in the binlog that gets no ACK would block all
+ * logins on MySQL, so that it never gets one. */
+static void advise_on_account(const struct setting_checks *c, const char *before, const char *after,
+                              bool can_acknowledge, struct check_result *out)
+{
+    out->needs_repair = strstr(c->account, OWN_REPLICATION_PREFIX) != nullptr;
+    snprintf(out->statement, sizeof out->statement, "%s%s %s%s",
+             out->needs_repair || !can_acknowledge ? "SET sql_log_bin = 0; " : "", before,
+             c->account, after);
+}
+
 static void judge_grants(struct setting_checks *c, const struct setting_row *row,
                          const struct result *r, struct check_result *out)
 {
-    bool slave = grants_allow(r, "REPLICATION SLAVE", "*.*");
-    bool client = grants_allow(r, "BINLOG MONITOR", "*.*") ||
-                  grants_allow(r, "REPLICATION CLIENT", "*.*");
-    bool admin = c->names != NAMES_MARIADB || !c->has_admin ||
-                 grants_allow(r, "REPLICATION MASTER ADMIN", "*.*") ||
-                 grants_allow(r, "SUPER", "*.*");
-    char account[256] = "";
-    for (size_t i = 0; i < r->nrows && !account[0]; i++) {
-        const char *grant = result_value(r, i, 0, nullptr);
-        account_after(grant ? grant : "", " TO ", account, sizeof account);
-    }
-    out->state = slave && client && admin ? GRADE_OK : state_if_wrong(row);
-    snprintf(out->value, sizeof out->value, "%s%s%s", slave ? "REPLICATION SLAVE" : "",
-             slave && client ? ", " : "",
-             client  ? "REPLICATION CLIENT"
-             : slave ? ""
-                     : "none");
-    if (out->state != GRADE_OK) {
-        const char *comma = "";
-        /* The replicas do not have an account that Holdfast has made for this server. And without
-         * REPLICATION SLAVE, the cluster could not acknowledge a GRANT in the binlog. */
-        size_t n = (size_t)snprintf(
-            out->statement, sizeof out->statement, "%sGRANT ",
-            strstr(account, OWN_REPLICATION_PREFIX) || !slave ? "SET sql_log_bin = 0; " : "");
-        const char *lacking[] = {slave ? nullptr : "REPLICATION SLAVE",
-                                 client ? nullptr : "REPLICATION CLIENT",
-                                 admin ? nullptr : "REPLICATION MASTER ADMIN"};
-        for (size_t i = 0; i < 3; i++) {
-            if (lacking[i]) {
-                n += (size_t)snprintf(out->statement + n, sizeof out->statement - n, "%s%s", comma,
-                                      lacking[i]);
-                comma = ", ";
-            }
+    const struct {
+        const char *name;
+        bool is_needed, is_granted;
+    } privileges[] = {
+        {"REPLICATION SLAVE", true, grants_allow(r, "REPLICATION SLAVE", "*.*")},
+        {"REPLICATION CLIENT", true,
+         grants_allow(r, "BINLOG MONITOR", "*.*") || grants_allow(r, "REPLICATION CLIENT", "*.*")},
+        {"REPLICATION MASTER ADMIN", c->protects && c->dialect.has_admin_privileges,
+         grants_allow(r, "REPLICATION MASTER ADMIN", "*.*") || grants_allow(r, "SUPER", "*.*")},
+        {c->dialect.reserve_privilege, c->protects, grants_allow_reserve(r, &c->dialect)}};
+    LOCAL_BUF(granted, sizeof out->value);
+    LOCAL_BUF(missing, sizeof out->value);
+    for (size_t i = 0; i < sizeof privileges / sizeof *privileges; i++) {
+        struct buf *list = privileges[i].is_granted ? &granted : &missing;
+        if (privileges[i].is_needed) {
+            buf_printf(list, "%s%s", list->len ? ", " : "", privileges[i].name);
         }
-        snprintf(out->statement + n, sizeof out->statement - n, " ON *.* TO %s", account);
+    }
+    for (size_t i = 0; i < r->nrows && !c->account[0]; i++) {
+        const char *grant = result_value(r, i, 0, nullptr);
+        account_after(grant ? grant : "", " TO ", c->account, sizeof c->account);
+    }
+    out->state = missing.len ? state_if_wrong(row) : GRADE_OK;
+    snprintf(out->value, sizeof out->value, "%s", granted.len ? buf_cstr(&granted) : "none");
+    if (missing.len) {
+        LOCAL_STR(grant) = mem_printf("GRANT %s ON *.* TO", buf_cstr(&missing));
+        advise_on_account(c, grant, "", c->is_followed && privileges[0].is_granted, out);
+    }
+}
+
+/* A negative limit is how MariaDB is taken offline, and does not apply to the cluster. */
+static void judge_connection_limit(struct setting_checks *c, const struct setting_row *row,
+                                   const struct result *, struct check_result *out)
+{
+    long limit = strtol(out->value, nullptr, 10);
+    out->state = limit > 0 && limit < ACCOUNT_CONNECTIONS_LEAST ? state_if_wrong(row) : GRADE_OK;
+    if (out->state != GRADE_OK) {
+        advise_on_account(c, "ALTER USER", ACCOUNT_CONNECTIONS_OPTION, c->is_followed, out);
     }
 }
 
@@ -418,7 +434,13 @@ static const struct setting_row setting_rows[] = {
     {.id = CHECK_grants,
      .query = ALL_NAMES("SHOW GRANTS FOR CURRENT_USER"),
      .judge = judge_grants,
-     .wanted = "REPLICATION SLAVE, REPLICATION CLIENT; MariaDB: REPLICATION MASTER ADMIN"},
+     .wanted =
+         "REPLICATION SLAVE, REPLICATION CLIENT, CONNECTION_ADMIN; MariaDB: also REPLICATION MASTER ADMIN"},
+    {.id = CHECK_connection_limit,
+     .query = ALL_NAMES("SELECT @@SESSION.max_user_connections"),
+     .judge = judge_connection_limit,
+     .wanted = "0 (none), or 50 or more",
+     .optional = true},
     {.id = CHECK_password_expiry,
      .query = ALL_NAMES("SHOW CREATE USER CURRENT_USER"),
      .judge = judge_own_lifetime,
@@ -463,7 +485,9 @@ void setting_checks_begin(struct setting_checks *c, struct dialect dialect, uint
                                  .only = OF_SOURCE,
                                  .acks_wanted = 1,
                                  .least_ms = HOUR_MS,
-                                 .has_admin = dialect.has_admin_privileges,
+                                 .dialect = dialect,
+                                 .is_followed = true,
+                                 .protects = true,
                                  .ours = ours,
                                  .settling = settling};
 }
@@ -565,7 +589,8 @@ void setting_checks_answer(struct setting_checks *c, int status, const struct re
     if (out->statement[0] && !out->where[0]) {
         /* Semi-sync depends on the server's role, and changes of accounts are replicated. */
         bool is_for_source = row->semi_sync || row->id == CHECK_semi_sync ||
-                             row->id == CHECK_grants || row->id == CHECK_password_expiry;
+                             row->id == CHECK_grants || row->id == CHECK_connection_limit ||
+                             row->id == CHECK_password_expiry;
         out->where = is_for_source ? ON_SOURCE : ON_ALL;
     }
 }

@@ -28,7 +28,8 @@ struct check_result {
     enum check_id id;
     const char *name;
     enum check_grade state;
-    bool is_waived; /* the check has failed, but its grade is only GRADE_ADVICE */
+    bool is_waived;    /* the check has failed, but its grade is only GRADE_ADVICE */
+    bool needs_repair; /* it concerns Holdfast's own account, which `source repair` replaces */
     char value[160];
     const char *wanted;
     /* SQL that corrects the value; "": none is needed, or none can correct it */
@@ -54,14 +55,19 @@ struct source_counters {
 };
 
 constexpr int SETTING_CHECKS_MAX = 28;
+/* Five nodes may have this many sessions of the cluster's account on the source, with those that a
+ * cut of the network has left behind. */
+constexpr int ACCOUNT_CONNECTIONS_LEAST = 50;
+/* An option of an account, which overrides the global max_user_connections. */
+#define ACCOUNT_CONNECTIONS_OPTION " WITH MAX_USER_CONNECTIONS 1000"
 
 struct setting_checks {
     enum variable_names names;
     const char *scope; /* of the SET statements: PERSIST or GLOBAL */
-    /* MariaDB: the server knows the privilege REPLICATION MASTER ADMIN, and the account should have
-     * it */
-    bool has_admin;
-    uint64_t ours; /* how many of the source's semi-sync clients are dumps of this cluster */
+    struct dialect dialect;
+    bool is_followed; /* the cluster reads the binlog, and so could acknowledge a statement */
+    bool protects;    /* commits wait for the cluster, whose account then needs more privileges */
+    uint64_t ours;    /* how many of the source's semi-sync clients are dumps of this cluster */
     /* The shortest semi-sync timeout that is accepted, in milliseconds: an hour, or what the
      * operator has set. */
     uint64_t least_ms;

@@ -692,9 +692,7 @@ def test_alter_table_in_two_phases_is_reported_but_does_not_prevent_a_switchover
 
 
 @flavours(full=MARIADB)
-def test_settings_that_can_lock_a_new_leader_out_are_reported(topology):
-    topology.heir.options += ["--thread-handling=pool-of-threads", "--init-connect=call audit.login()"]
-    topology.third.sql("SET GLOBAL init_connect = 'SET NAMES utf8mb4, sql_safe_updates = 1'")
+def test_a_thread_pool_is_reported(topology):
+    topology.heir.options += ["--thread-handling=pool-of-threads"]
     topology.heir.restart()
-    wait_for(lambda: sorted(topology.conditions(topology.heir)), ["init_connect", "thread_handling", "variables"])
-    wait_for(lambda: topology.conditions(topology.third), ["variables"])  # its init_connect differs, but is harmless
+    wait_for(lambda: topology.conditions(topology.heir), ["thread_handling"])

@@ -19,6 +19,7 @@
 #include "tools/common/mysqld/probe_account.h"
 #include "tools/common/mysqld/read_only.h"
 #include "tools/common/procedure/known_servers.h"
+#include "protocol/policy/grants.h"
 #include "protocol/policy/setting_checks.h"
 
 #include <ctype.h>
@@ -131,37 +132,27 @@ static void account_grant_if_allowed(struct run *r, struct server *s, const char
     }
 }
 
-/* The leader must be able to log in to a source that the gate has started offline. */
+/* The leader must be able to log in to a source that is full, or that the gate keeps offline. */
 static void account_grant_replication(struct run *r, struct server *s,
                                       const struct account_set *set, const char *name)
 {
-    server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s%s",
-                  s->dialect.semi_sync_privilege, name, s->dialect.offline_login_option);
-    if (s->dialect.has_dynamic_privileges) {
-        account_grant_if_allowed(
-            r, s, name, "CONNECTION_ADMIN",
-            "the gate cannot be installed until the cluster's account has CONNECTION_ADMIN");
-    }
-    /* Nothing less gets into an offline MySQL 5.7. Only a gate takes it offline, and needs the
-     * failover account. */
-    if (s->dialect.has_offline_mode && !s->dialect.has_dynamic_privileges &&
-        (set->users[OWN_FAILOVER][0] || run_status(r, STATUS_failover_user)[0] ||
-         set->may_release)) {
-        account_grant_if_allowed(
-            r, s, name, "SUPER",
-            "the gate cannot be installed until the cluster's account has SUPER");
-    } else if (set->may_release) {
+    server_change(r, s, "GRANT REPLICATION SLAVE, REPLICATION CLIENT%s ON *.* TO %s",
+                  s->dialect.semi_sync_privilege, name);
+    account_grant_if_allowed(
+        r, s, name, s->dialect.reserve_privilege,
+        "the leader cannot log in while waiting commits use up max_connections, and the gate cannot be installed");
+    if (set->may_release) {
         account_grant_if_allowed(r, s, name, "SYSTEM_VARIABLES_ADMIN",
                                  "holdfast source release will need --db-user");
     }
 }
 
 static void account_create(struct run *r, struct server *s, const char *name,
-                           const char *identified, const char *tls_option)
+                           const char *identified, const char *tls_option, const char *limits)
 {
     LOCAL_SECRET(sql, RUN_TEXT_MAX);
-    LOCAL_STR(options) = mem_printf("%s%s%s", tls_option[0] ? " REQUIRE " : "", tls_option,
-                                    s->dialect.password_never_expires);
+    LOCAL_STR(options) = mem_printf("%s%s%s%s", tls_option[0] ? " REQUIRE " : "", tls_option,
+                                    limits, s->dialect.password_never_expires);
     LOCAL_STR(shown) = mem_printf("CREATE USER %s IDENTIFIED BY '...'%s", name, options);
     buf_printf(&sql, "CREATE USER %s%s%s", name, identified, options);
     server_change_secret(r, s, buf_cstr(&sql), shown);
@@ -173,18 +164,19 @@ static void accounts_create_for(struct run *r, struct server *s, const struct ac
     const char *replication = set->users[OWN_REPLICATION], *failover = set->users[OWN_FAILOVER];
     if (replication[0]) {
         LOCAL_STR(name) = account_literal(replication, host);
-        account_create(r, s, name, set->identified[OWN_REPLICATION], set->tls_option);
+        account_create(r, s, name, set->identified[OWN_REPLICATION], set->tls_option,
+                       ACCOUNT_CONNECTIONS_OPTION);
         account_grant_replication(r, s, set, name);
     }
     if (failover[0]) {
         LOCAL_STR(name) = account_literal(failover, host);
-        account_create(r, s, name, set->identified[OWN_FAILOVER], set->tls_option);
+        account_create(r, s, name, set->identified[OWN_FAILOVER], set->tls_option, "");
         account_grant_failover(r, s, name, set->is_limited);
     }
     if (failover[0] && !set->is_limited) {
         LOCAL_STR(name) = probe_account_literal(failover, host);
         struct attempt attempt = run_attempt(r);
-        account_create(r, s, name, set->identified[OWN_FAILOVER], set->tls_option);
+        account_create(r, s, name, set->identified[OWN_FAILOVER], set->tls_option, "");
         probe_account_grant(r, s, name, attempt);
     }
 }
@@ -412,6 +404,16 @@ static bool account_expires(struct run *r, struct server *s, const char *name)
            run_ok(r);
 }
 
+static bool account_has_low_limit(struct run *r, struct server *s, const char *user)
+{
+    LOCAL_BUF(name, RUN_TEXT_MAX);
+    sql_literal(&name, "", user);
+    return server_value(
+        r, s,
+        "SELECT 1 FROM mysql.user WHERE User = %s AND IF(max_user_connections, max_user_connections, @@GLOBAL.max_user_connections) BETWEEN 1 AND %d",
+        buf_cstr(&name), ACCOUNT_CONNECTIONS_LEAST - 1)[0];
+}
+
 static void put_account_faults(struct run *r, struct server *s, const struct credential *c,
                                enum own_account which, const char *host, struct buf *faults)
 {
@@ -429,12 +431,16 @@ static void put_account_faults(struct run *r, struct server *s, const struct cre
                                &missing);
     } else if (!privileges_have(&r->rows, "REPLICATION SLAVE")) {
         buf_str(&missing, "REPLICATION SLAVE ON *.*");
+    } else if (!grants_allow_reserve(&r->rows, &s->dialect)) {
+        buf_printf(&missing, "%s ON *.*", s->dialect.reserve_privilege);
     }
     if (missing.len && run_ok(r)) {
         buf_printf(faults, "the account %s is missing %.*s there", name,
                    (int)strcspn(buf_cstr(&missing), "\n"), buf_cstr(&missing));
     } else if (which == OWN_REPLICATION && account_expires(r, s, name)) {
         buf_printf(faults, "the password of the account %s expires", name);
+    } else if (which == OWN_REPLICATION && account_has_low_limit(r, s, c->users[which])) {
+        buf_printf(faults, "the account %s may open too few connections", name);
     }
 }
 
@@ -536,12 +542,10 @@ static void set_choose_options(struct run *r, struct server *s, const struct cre
     sql_literal(&users, "", configured);
     sql_literal(&users, ", ", old->users[OWN_REPLICATION]);
     set->may_release =
-        s->dialect.has_offline_mode &&
+        s->dialect.has_dynamic_privileges &&
         server_value(
             r, s,
-            s->dialect.has_dynamic_privileges
-                ? "SELECT 1 FROM mysql.global_grants WHERE PRIV = 'SYSTEM_VARIABLES_ADMIN' AND USER IN (%s)"
-                : "SELECT 1 FROM mysql.user WHERE Super_priv = 'Y' AND User IN (%s)",
+            "SELECT 1 FROM mysql.global_grants WHERE PRIV = 'SYSTEM_VARIABLES_ADMIN' AND USER IN (%s)",
             buf_cstr(&users))[0];
     sql_literal(&users, ", ", run_status(r, STATUS_failover_user));
     sql_literal(&users, ", ", old->users[OWN_FAILOVER]);

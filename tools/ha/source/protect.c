@@ -34,6 +34,7 @@
 #include "tools/common/procedure/known_servers.h"
 #include "tools/common/procedure/revert.h"
 #include "tools/ha/source/direct_replicas.h"
+#include "tools/server/checks/inspect.h"
 #include "tools/server/checks/promotion.h"
 #include "tools/server/checks/release_mark.h"
 #include "tools/common/mysqld/server_accounts.h"
@@ -51,6 +52,8 @@
 #define MSG_RELAXED_SOURCE \
     "%s at %s. If that server crashes, it may lose its last transactions, and must then be rebuilt.\n" \
     "This command sets %s to 1, which costs a sync to disk for each group of commits"
+#define MSG_ACCOUNT_CHANGES \
+    "Note: while the nodes are down, do not run CREATE USER, GRANT or the like on %s. MySQL blocks all logins until such a statement has its ACK, even those of the nodes."
 /* clang-format on */
 
 constexpr int LOCK_WAIT_S = 5; /* a statement of ours may wait this long for a lock */
@@ -215,6 +218,18 @@ static void protect_warn_of_other_replicas(struct protection *p)
             "%s has %" PRIu64
             " semi-sync replica%s. Commits are not protected until semi-sync is off on them, because their ACKs replace the cluster's",
             p->s->name, clients, clients == 1 ? "" : "s");
+    }
+}
+
+/* `source manage` has made these checks already. No setting of MySQL avoids the last case. */
+static void protect_warn_of_lockouts(struct protection *p)
+{
+    if (p->for_managed) {
+        return;
+    }
+    inspect_warn_of_lockouts(p->r, p->s);
+    if (p->s->dialect.account_changes_block_logins && !p->cluster_protects) {
+        run_say(p->r, MSG_ACCOUNT_CHANGES, p->s->name);
     }
 }
 
@@ -630,6 +645,7 @@ void protect_source(struct run *r, const struct protect_options *options)
     protect_confirm_init_file(&p);
     if (run_ok(r)) {
         protect_warn_of_other_replicas(&p);
+        protect_warn_of_lockouts(&p);
         protect_ask_durable(&p);
         run_hold_signals();
         revert_begin(r);
@@ -638,13 +654,14 @@ void protect_source(struct run *r, const struct protect_options *options)
         protect_withdraw_accounts(&p);
     }
     if (run_ok(r) && !r->options.dry_run) {
-        /* On MariaDB the cluster's account now needs one more privilege. */
+        /* An account of the operator's now needs more privileges. */
         r->must_finish = true;
         struct attempt attempt = run_attempt(r);
         cluster_account_complete_grants(r, &s);
         run_explain(r, "holdfast check prints the GRANT, for an account that may run it");
-        run_recover(r, attempt,
-                    "the cluster cannot enable semi-sync after a restart of the source");
+        run_recover(
+            r, attempt,
+            "the cluster may be unable to log in while commits wait, or to enable semi-sync after a restart");
         if (!dialect_is_read_only(run_variable(r, &p.variables, "", "read_only"))) {
             events_remember(r, &s);
             run_recover(r, attempt, "a failover will not know which scheduled events to enable");

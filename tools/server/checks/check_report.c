@@ -110,7 +110,9 @@ bool check_report_store(struct run *r, uint32_t server_id, const struct check_re
         /* An unreachable server cannot show whether it was released, and the leader may have stored
          * that meanwhile. */
         bool is_unknown = id == CHECK_released && report->failed.has[CHECK_reachable];
-        if (!is_unknown && !check_is_stored(&stored, id, &found)) {
+        /* A leader of version 0.5 would refuse this check, which is only advice. */
+        if (!is_unknown && id != CHECK_reserved_connection &&
+            !check_is_stored(&stored, id, &found)) {
             check_store(r, server_id, id, &found);
         }
     }

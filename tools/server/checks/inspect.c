@@ -859,15 +859,6 @@ static void ask_thread_handling(struct question *q)
     }
 }
 
-static void ask_init_connect(struct question *q)
-{
-    if (value_is_yes(server_value(
-            q->r, q->s,
-            "SELECT UPPER(@@GLOBAL.init_connect) REGEXP 'INSERT|REPLACE|UPDATE[[:space:]]|DELETE|CALL'"))) {
-        found(q, FOUND_writing_login, "");
-    }
-}
-
 static void ask_binlog_checksum(struct question *q)
 {
     const char *value = server_value(q->r, q->s, "SELECT @@GLOBAL.binlog_checksum");
@@ -921,6 +912,10 @@ static void ask_semi_sync_replica(struct question *q)
     }
 }
 
+/* the bits of these privileges in MariaDB's mysql.global_priv */
+constexpr int CONNECTION_ADMIN = 32;
+constexpr int READ_ONLY_ADMIN = 33;
+
 /* MariaDB 10.5 and later: appends a recursive table of the accounts and roles that have the
  * privilege with this bit. Before the version `split`, SUPER (bit 15) includes it. */
 static void put_holders(const char *table, unsigned bit, unsigned split, struct buf *sql)
@@ -937,8 +932,6 @@ static void put_holders(const char *table, unsigned bit, unsigned split, struct 
  * `bypasses_offline`, it selects only those that can also log in to an offline server. */
 static void put_administrators(const struct server *s, bool bypasses_offline, struct buf *sql)
 {
-    constexpr int CONNECTION_ADMIN = 32;
-    constexpr int READ_ONLY_ADMIN = 33;
     if (!s->dialect.has_admin_privileges) {
         buf_str(sql, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'");
         return;
@@ -960,20 +953,19 @@ static void put_administrators(const struct server *s, bool bypasses_offline, st
         "EXISTS (SELECT 1 FROM admitted d WHERE d.User = 'PUBLIC' OR d.User = w.User AND d.Host = w.Host))");
 }
 
-/* Accounts that can log in only on the server's own machine are not those of an application. */
-static void ask_administrators(struct question *q)
+/* Reports those of the accounts that the query `accounts` selects which may be an application's.
+ * Accounts that can log in only on the server's own machine are taken for an operator's. */
+static void find_application_accounts(struct question *q, const char *accounts,
+                                      enum finding_code code, const char *privilege)
 {
     struct run *r = q->r;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
-    if (q->s->dialect.has_super_read_only) {
-        return;
-    }
     run_sql(r, "SHOW REPLICA STATUS");
+    LOCAL_STR(user) = mem_str(run_either(r, &r->rows, "Source_User", "Master_User"));
     LOCAL_STR(allowed) = mem_printf("%s,%s,%s,%s", run_setting(r, "administrators"),
-                                    run_status(r, STATUS_failover_user), run_db_user(r),
-                                    run_either(r, &r->rows, "Source_User", "Master_User"));
-    buf_str(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (");
-    put_administrators(q->s, true, &sql);
+                                    run_status(r, STATUS_failover_user), run_db_user(r), user);
+    buf_printf(&sql, "SELECT GROUP_CONCAT(User, '@', Host ORDER BY User SEPARATOR ', ') FROM (%s",
+               accounts);
     /* While the accounts are being replaced, there are two of each. */
     LOCAL_STR(ours) = server_accounts_failover_name(r);
     sql_literal(&sql,
@@ -984,12 +976,42 @@ static void ask_administrators(struct question *q)
         &sql,
         ") <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
         allowed);
-    const char *accounts = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
-    if (accounts[0]) {
-        LOCAL_STR(some) = mem_printf("%.*s%s", NAMED_MAX, accounts,
-                                     strlen(accounts) > NAMED_MAX ? "..." : "");
-        found_two(q, FOUND_administrators, some, q->s->dialect.read_only_privilege);
+    const char *names = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
+    if (names[0]) {
+        LOCAL_STR(some) = mem_printf("%.*s%s", NAMED_MAX, names,
+                                     strlen(names) > NAMED_MAX ? "..." : "");
+        found_two(q, code, some, privilege);
     }
+}
+
+static void ask_administrators(struct question *q)
+{
+    LOCAL_BUF(accounts, RUN_TEXT_MAX);
+    if (!q->s->dialect.has_super_read_only) {
+        put_administrators(q->s, true, &accounts);
+        find_application_accounts(q, buf_cstr(&accounts), FOUND_administrators,
+                                  q->s->dialect.read_only_privilege);
+    }
+}
+
+static void ask_reserved_connection(struct question *q)
+{
+    const struct dialect *d = &q->s->dialect;
+    LOCAL_BUF(accounts, RUN_TEXT_MAX);
+    if (d->has_admin_privileges) {
+        buf_str(&accounts, "WITH RECURSIVE ");
+        put_holders("admitted", CONNECTION_ADMIN, 110000, &accounts);
+        buf_str(&accounts, " SELECT User, Host FROM admitted WHERE Host <> '' OR User = 'PUBLIC'");
+    } else {
+        buf_printf(
+            &accounts, "SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y'%s",
+            d->has_dynamic_privileges
+                ? " OR (User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV LIKE '%CONNECTION_ADMIN')"
+                : "");
+    }
+    LOCAL_STR(privileges) = mem_printf(
+        "%s%s", strcmp(d->reserve_privilege, "SUPER") ? "SUPER and " : "", d->reserve_privilege);
+    find_application_accounts(q, buf_cstr(&accounts), FOUND_uses_reserve, privileges);
 }
 
 /* The server checks read_only against the privileges of a routine's definer, not of its caller. */
@@ -1259,6 +1281,25 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in)
         }
     }
     return run_ok(r) && (in->as == OF_OTHER || in->rows_only || inspect_settings(r, s, in));
+}
+
+void inspect_warn_of_lockouts(struct run *r, struct server *s)
+{
+    static const enum check_id LOCKOUTS[] = {CHECK_thread_handling, CHECK_reserved_connection};
+    struct inspection in = {.as = OF_SOURCE};
+    for (size_t i = 0; run_ok(r) && i < sizeof LOCKOUTS / sizeof *LOCKOUTS; i++) {
+        const struct check_row *row = &CHECK_ROWS[LOCKOUTS[i]];
+        struct attempt attempt = run_attempt(r);
+        ASK[row->id](&(struct question){.r = r, .s = s, .in = &in, .check = row->id});
+        if (in.found.failed.has[row->id] && !run_policy(r).waived.has[row->id]) {
+            report_warn("%s: %s (%s) [%s]\n  Fix: %s", s->name,
+                        check_report_text(&in.found, row->id, s->name).text, row->why, row->name,
+                        row->remedy);
+        }
+        if (!run_ok(r) && r->failure.number && s->conn) { /* the account may not read the grants */
+            run_recover(r, attempt, nullptr);
+        }
+    }
 }
 
 bool inspect_check_copyable(struct run *r, struct server *s, enum copy_purpose purpose)

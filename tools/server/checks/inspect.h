@@ -36,6 +36,10 @@ bool inspect_server(struct run *r, struct server *s, struct inspection *in);
 /* Only the settings, for a server that is connected and has no GTIDs. */
 bool inspect_settings(struct run *r, struct server *s, struct inspection *in);
 
+/* Warns of what could keep the leader from logging in while commits wait. The server only has to be
+ * connected, and run_read_cluster is not needed. */
+void inspect_warn_of_lockouts(struct run *r, struct server *s);
+
 enum copy_purpose { FOR_NEW_REPLICA, FOR_BACKUP, AFTER_BACKUP };
 
 /* Fails unless this replica is an exact copy of the source, as far as is known. No waiver of a

@@ -160,15 +160,17 @@ static void a_good_mysql_is_ok(void)
         {"SELECT @@GLOBAL.binlog_format", "ROW"},
         {"SELECT @@GLOBAL.binlog_expire_logs_seconds", "2592000"},
         {"SHOW GRANTS FOR CURRENT_USER",
-         "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `hf`@`%`"},
+         "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `hf`@`%`\n"
+         "GRANT CONNECTION_ADMIN ON *.* TO `hf`@`%`"},
+        {"SELECT @@SESSION.max_user_connections", "0"},
         {"SHOW BINARY LOG STATUS", "b.1\t4\t\t"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
     struct setting_checks c;
     setting_checks_begin(&c, dialect_of_greeting("9.7.4"), true, false);
     ask_all(&c, &source);
-    UNIT_UINT(c.n, 14);
-    UNIT_UINT(setting_checks_count(&c, GRADE_OK), 14);
+    UNIT_UINT(c.n, 15);
+    UNIT_UINT(setting_checks_count(&c, GRADE_OK), 15);
     /* our link is not connected, so the one semi-sync client is another replica */
     setting_checks_begin(&c, dialect_of_greeting("9.7.4"), false, false);
     ask_all(&c, &source);
@@ -196,6 +198,7 @@ static void everything_wrong_is_seen(void)
         {"SELECT @@GLOBAL.binlog_expire_logs_seconds", "600"},
         {"SHOW GRANTS FOR CURRENT_USER",
          "GRANT REPLICATION SLAVE ADMIN ON *.* TO `a b`@`%` IDENTIFIED BY PASSWORD '*1'"},
+        {"SELECT @@SESSION.max_user_connections", "3"},
         {"SHOW BINARY LOG STATUS", "b.1\t4\tx,y\tz"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
@@ -224,7 +227,9 @@ static void everything_wrong_is_seen(void)
     expect_check(&c, "retention", GRADE_WARN, "SET PERSIST binlog_expire_logs_seconds = 604800");
     expect_check(
         &c, "grants", GRADE_WARN,
-        "SET sql_log_bin = 0; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `a b`@`%`");
+        "SET sql_log_bin = 0; GRANT REPLICATION SLAVE, REPLICATION CLIENT, CONNECTION_ADMIN ON *.* TO `a b`@`%`");
+    expect_check(&c, "connection_limit", GRADE_WARN,
+                 "ALTER USER `a b`@`%` WITH MAX_USER_CONNECTIONS 1000");
     expect_check(&c, "filters", GRADE_CRITICAL, "");
     UNIT_STR(find_check(&c, "filters")->value, "do x,y, ignore z");
     UNIT_UINT(setting_checks_count(&c, GRADE_UNKNOWN), 0);
@@ -341,7 +346,7 @@ static void mariadb_is_asked_in_its_own_words(void)
         {COUNTERS_QUERY, COUNTERS("master", "2")},
         {"SELECT @@GLOBAL.binlog_expire_logs_seconds", "0"},
         {"SHOW GRANTS FOR CURRENT_USER",
-         "GRANT REPLICATION SLAVE, BINLOG MONITOR, REPLICATION MASTER ADMIN ON *.* TO `hf`@`%` IDENTIFIED BY PASSWORD '*2'"},
+         "GRANT REPLICATION SLAVE, BINLOG MONITOR, CONNECTION ADMIN, REPLICATION MASTER ADMIN ON *.* TO `hf`@`%` IDENTIFIED BY PASSWORD '*2'"},
         {"SHOW MASTER STATUS", "b.1\t4\t\tjunk"},
     };
     struct canned_source source = CANNED_SOURCE(answers);
