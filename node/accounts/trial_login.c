@@ -119,6 +119,7 @@ static void trial_begin(struct sql_call *call, const struct client_handler *hand
     env_addr_format(addr ? addr : &link.addr, r->address, sizeof r->address);
     r->client = client_open(call->control->loop, settings, call->control->cluster,
                             addr ? addr : &link.addr, handler, r);
+    client_allow_reserve(r->client); /* it logs out at once */
 }
 
 void sql_try_login(struct sql_call *call, const struct source_settings *settings,

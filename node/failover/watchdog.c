@@ -80,7 +80,7 @@ static bool source_answers(const struct failover *f, const struct voters *voters
                            enum link_state link)
 {
     bool answers = silence_is_watched(f) ? time_lt(silence_length(f), ANSWER_TIME)
-                                         : link == LINK_DENIED;
+                                         : link == LINK_DENIED || link == LINK_FULL;
     for (size_t i = 0; i < voters->n; i++) {
         answers |= voters->infos[i].speed.silent_ms < duration_ms(ANSWER_TIME);
     }
@@ -125,7 +125,9 @@ static enum link_state link_state(struct failover *f, const struct source_status
         return LINK_BUSY;
     }
     if (link->error[0]) {
-        return error_denies_login(link->error_code) ? LINK_DENIED : LINK_BROKEN;
+        return link->error_code == ER_CON_COUNT       ? LINK_FULL
+               : error_denies_login(link->error_code) ? LINK_DENIED
+                                                      : LINK_BROKEN;
     }
     return is_silent ? LINK_BROKEN : link->phase == SOURCE_STREAMING ? LINK_IDLE : LINK_OPENING;
 }

@@ -172,6 +172,10 @@ static void monitor_open_client(struct monitor *m, const struct source_status *l
     }
     m->client = client_open(m->loop, &cluster_state(m->cluster)->source, m->cluster, &link->addr,
                             &client_handler, m);
+    /* An operator's release is the other way to end the wait of commits. */
+    if (monitor_has_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS)) {
+        client_allow_reserve(m->client);
+    }
 }
 
 bool monitor_find_source(const struct monitor *m, struct source_status *link)

@@ -14,7 +14,6 @@
 constexpr struct duration SAMPLED_TIME = SECONDS(3); /* the age at which the counters are void */
 constexpr struct duration SILENT_TIME = SECONDS(2);  /* the link has missed four heartbeats */
 constexpr int LARGE_BYTES = 1 << 20;
-constexpr int ER_TOO_MANY_CONNECTIONS = 1040;
 constexpr int CANNOT_CONNECT = 2003;
 constexpr int CONNECTION_LOST = 2013;
 
@@ -90,8 +89,8 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     if (a->is_sampled) {
         a->is_full = l->has_refused || (l->max_connections && l->connected >= l->max_connections);
     } else {
-        a->is_full = streams ? m->error[0] && m->error_code == ER_TOO_MANY_CONNECTIONS
-                             : link->error[0] && link->error_code == ER_TOO_MANY_CONNECTIONS;
+        a->is_full = streams ? m->error[0] && m->error_code == ER_CON_COUNT
+                             : link->error[0] && link->error_code == ER_CON_COUNT;
     }
 }
 

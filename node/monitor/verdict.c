@@ -24,6 +24,8 @@
     "The cluster sends no ACKs in copy mode. Start the source's own semi-sync replica, or let the cluster acknowledge in its place"
 #define MSG_CHOOSE_WHO_ACKNOWLEDGES \
     "If that replica is to protect the commits, run holdfast source set acknowledge=off. Otherwise move the source's replicas to the nodes"
+#define MSG_FREE_THE_RESERVE \
+    "The leader needs the one connection that the source reserves for administrators. Log out there if you are logged in, and never KILL a waiting commit. "
 /* clang-format on */
 
 /* the error number that MySQL's clients use for a failed connect */
@@ -208,12 +210,21 @@ static void find_broken_link(struct problem_list *list, const struct state *stat
                                     link->address,
                                     link->error[0] ? link->error : SOURCE_PHASE_NAMES[link->phase]);
     p->is_passing = kind == PROBLEM_source_disconnected && !link->error[0];
+    bool has_own_account = credentials_find(state, link->address) &&
+                           own_account_meant_by(state->source.user) == OWN_REPLICATION;
     if (kind == PROBLEM_source_unreachable) {
         advise_failover(p, state);
+    } else if (code == ER_CON_COUNT && has_own_account) {
+        problem_advise(p,
+                       MSG_FREE_THE_RESERVE
+                       "If that does not help, give the cluster's account the privilege to use it",
+                       REPAIR_COMMAND);
+    } else if (code == ER_CON_COUNT) {
+        p->action = MSG_FREE_THE_RESERVE
+            "If that does not help, grant the cluster's account CONNECTION_ADMIN (MariaDB: CONNECTION ADMIN) there, after SET sql_log_bin = 0";
     } else if (is_password_expired(code)) {
         problem_advise(p, MSG_PASSWORD_EXPIRED, REPAIR_COMMAND);
-    } else if (kind == PROBLEM_source_login_refused && credentials_find(state, link->address) &&
-               own_account_meant_by(state->source.user) == OWN_REPLICATION) {
+    } else if (kind == PROBLEM_source_login_refused && has_own_account) {
         problem_advise(p, "Give the source a new account for the cluster", REPAIR_COMMAND);
     } else if (kind == PROBLEM_source_login_refused) {
         advise_password(p);

@@ -48,7 +48,7 @@ struct client {
     struct pem_request *reading;
     struct client_link link;
     struct result result;
-    client_answer *answer;
+    client_answer *answer;  /* NULL: the statement is our own check of the reserve */
     struct env_timer timer; /* the time limit; after a failure it calls failed() */
     struct duration extra_login;
     uint32_t wanted_caps; /* 0: the default */
@@ -58,6 +58,7 @@ struct client {
     bool freed;
     bool tried; /* see client_has_tried */
     bool connected;
+    bool avoids_reserve;
     int stream_error;
     struct instant heard_at;
 };
@@ -169,6 +170,13 @@ static void client_send_output(struct client *c)
     }
 }
 
+static void client_say_goodbye(struct client *c)
+{
+    if (c->phase == CLIENT_IDLE && !command_put(c->link.wire, COM_QUIT)) {
+        client_send_output(c);
+    }
+}
+
 void client_free(struct client **client)
 {
     struct client *c = *client;
@@ -176,9 +184,7 @@ void client_free(struct client **client)
     if (!c || c->freed) {
         return;
     }
-    if (c->phase == CLIENT_IDLE && !command_put(c->link.wire, COM_QUIT)) {
-        client_send_output(c);
-    }
+    client_say_goodbye(c);
     c->freed = true;
     c->inside++;
     client_leave_callback(c);
@@ -231,15 +237,37 @@ static void client_note_key(struct client *c, bool is_logged_in)
     c->cluster = is_logged_in ? nullptr : c->cluster;
 }
 
+/* A node of another cluster has no such reserve. */
+static void client_logged_in(struct client *c)
+{
+    env_timer_stop(&c->timer);
+    c->phase = CLIENT_IDLE;
+    if (c->avoids_reserve && !strstr(client_server(c)->version, "-holdfast")) {
+        client_query(c, "SHOW GLOBAL STATUS WHERE " RESERVE_IS_USED,
+                     time_add(LOGIN_TIME, c->extra_login), nullptr);
+    } else {
+        c->handler->ready(c->owner);
+    }
+}
+
+static void client_reserve_checked(struct client *c, bool is_in_reserve)
+{
+    if (!is_in_reserve) {
+        c->handler->ready(c->owner);
+        return;
+    }
+    client_say_goodbye(c);
+    client_fail(c, ER_CON_COUNT,
+                "Too many connections: the server has only its reserve for administrators left");
+}
+
 static void client_login_packet(struct client *c, const struct packet *p)
 {
     struct errmsg em;
     int rv = client_auth_packet(c->link.auth, c->link.wire, p, &em);
     client_note_key(c, rv == CLIENT_AUTH_DONE);
     if (rv == CLIENT_AUTH_DONE) {
-        env_timer_stop(&c->timer);
-        c->phase = CLIENT_IDLE;
-        c->handler->ready(c->owner);
+        client_logged_in(c);
     } else if (rv < 0) {
         client_send_output(c);
         /* For an unknown account MySQL picks a plugin at random, also one that is not loaded. */
@@ -267,7 +295,11 @@ static void client_answer_packet(struct client *c, const struct packet *p)
     env_timer_stop(&c->timer);
     c->phase = CLIENT_IDLE;
     client_note_key(c, true);
-    c->answer(c->owner, rv < 0 ? rv : 0, &c->result);
+    if (c->answer) {
+        c->answer(c->owner, rv < 0 ? rv : 0, &c->result);
+    } else {
+        client_reserve_checked(c, rv >= 0 && c->result.nrows);
+    }
 }
 
 static void client_dump_packet(struct client *c, const struct packet *p)
@@ -428,7 +460,13 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
                                         handler, owner);
     explicit_bzero(&login, sizeof login);
     c->cluster = cluster;
+    c->avoids_reserve = true;
     return c;
+}
+
+void client_allow_reserve(struct client *c)
+{
+    c->avoids_reserve = false;
 }
 
 bool client_login_broke_off(const struct client *c)

@@ -5,6 +5,11 @@
  * permanently: no connect, no login, no answer in time, invalid data. Then failed() is called once,
  * and the owner may open a new client. An ERR packet from the server is an answer like any other.
  *
+ * A server at max_connections admits one more connection, if its account is privileged. Commits
+ * that wait for an ACK soon use up all others, so the link depends on this *reserve*, and so does
+ * an operator. A client that finds itself there after the login leaves again, and fails with error
+ * 1040 as any other account would.
+ *
  * The client belongs to whoever opened it and runs on that loop. Callbacks never run inside a call.
  * client_free may be called in each of them. */
 #ifndef HOLDFAST_NODE_SOURCE_CLIENT_H
@@ -16,6 +21,9 @@
 #include "protocol/wire/command.h"
 #include "protocol/wire/result.h"
 #include "raft/state/entry.h"
+
+/* A condition for SHOW GLOBAL STATUS, which selects a row if the reserve is in use. */
+#define RESERVE_IS_USED "Variable_name = 'Threads_connected' AND Value > @@GLOBAL.max_connections"
 
 struct client;
 struct cluster;
@@ -43,7 +51,7 @@ struct client *client_open(struct env *loop, const struct source_settings *setti
                            const struct client_handler *handler, void *owner);
 /* Like client_open, for a thread that must not touch the cluster. `key` decrypts the password, and
  * must outlive the client. `caps` are the capabilities of another client, whose commands are to be
- * forwarded, or 0. */
+ * forwarded, or 0. This client may stay in the reserve. */
 struct client *client_open_with(struct env *loop, const struct source_settings *settings,
                                 const struct seal_key *key, const struct key_trust *trust,
                                 const struct env_addr *addr, uint32_t caps,
@@ -54,6 +62,8 @@ void client_free(struct client **client);
 /* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
 
+/* Lets the client stay in the server's reserve. Call it right after client_open. */
+void client_allow_reserve(struct client *client);
 /* Once the server has greeted, the login may take so much longer than usual. */
 void client_extend_login(struct client *client, struct duration duration);
 

@@ -8,6 +8,9 @@
  * Failure modes:
  * - Anything that goes wrong on a connection ends it with a reason. The link retries with backoff
  *   and jitter.
+ * - Waiting commits have used up the source's connections. The link then needs only the one that
+ *   the server reserves for administrators (client.h): it opens one connection at a time, and
+ *   sends nothing on it that could wait for a commit.
  * - The source's history differs from ours. Trying again cannot help: the link waits for an
  *   operator.
  * - The source is missing transactions that we hold. It may still get them, so the link tries again
@@ -162,7 +165,11 @@ static void source_client_ready(void *owner)
 
 static void source_client_failed(void *owner, uint16_t code, const char *why)
 {
-    source_failed(owner, code, "%s", why);
+    if (code == ER_CON_COUNT) {
+        source_is_full(owner, why);
+    } else {
+        source_failed(owner, code, "%s", why);
+    }
 }
 
 static const struct client_handler client_handler = {.ready = source_client_ready,
@@ -177,6 +184,8 @@ static void source_connect(struct source *s)
     } else {
         s->client = client_open(s->loop, &s->settings, s->cluster, &s->status.addr, &client_handler,
                                 s);
+        client_allow_reserve(s->client);
+        env_timer_start(&s->timer, SOURCE_CONNECT_TIME);
     }
 }
 
@@ -235,8 +244,15 @@ static void source_timer_fired(struct env_timer *timer)
 {
     struct source *s = CONTAINER_OF(timer, struct source, timer);
     switch (s->status.phase) {
-    case SOURCE_OFF:
-    case SOURCE_CONNECTING: break; /* the client has a timer of its own */
+    case SOURCE_OFF: break;
+    case SOURCE_CONNECTING: /* the client has a timer of its own for the login */
+        if (!s->client) {
+            source_connect(s);
+        } else if (!client_is_connected(s->client)) {
+            source_failed(s, 2003, "no answer from %s within %u s", s->status.address,
+                          (int)duration_s(SOURCE_CONNECT_TIME));
+        }
+        break;
     case SOURCE_REFUSED: retry_lacking_candidates(s); break;
     case SOURCE_WAITING: source_prepare(s); break;
     case SOURCE_PREPARING: source_connect(s); break;

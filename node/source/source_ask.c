@@ -49,6 +49,7 @@ enum source_fact {
     BINLOG_ENGINE,
     BASE_NAME,
     CURRENT_FILE,
+    LAST_CONNECTION,
     BINARY_LOGS,
     SEMI_SYNC,
     START_FILE,
@@ -83,7 +84,8 @@ static const char *first_row_value(const struct source *s, size_t column)
  * MariaDB cannot answer it while a commit waits for an ACK, because that commit holds a lock which
  * the statement needs. Perhaps the commit waits for our ACK. So the source gets only one second to
  * answer. After that the next connection leaves the statement out and registers for semi-sync at
- * once. Commits then wait until we have caught up, but they are waiting already. */
+ * once. Commits then wait until we have caught up, but they are waiting already. MySQL does the
+ * same while a rotation of its binlog waits for a commit. */
 static bool may_be_far_behind(const struct source *s)
 {
     uint32_t newest = cluster_state(s->cluster)->last_timestamp;
@@ -119,6 +121,17 @@ static bool must_short_dump_before(const struct source *s)
 {
     return s->found_file[0] && !s->found_is_final && !s->peer.node_era &&
            s->peer.origin.flavour == FLAVOUR_MYSQL;
+}
+
+/* A statement that we give up keeps its connection until the commits have their ACK. If that is the
+ * reserve of a source with semi-sync, there would be no next connection, and so no ACK. */
+#define LAST_CONNECTION_QUERY \
+    "SHOW GLOBAL STATUS WHERE " RESERVE_IS_USED \
+    " OR Variable_name IN ('Rpl_semi_sync_source_status', 'Rpl_semi_sync_master_status') AND Value = 'ON'"
+
+static bool must_ask_last_connection(const struct source *s)
+{
+    return may_be_far_behind(s) && !s->peer.node_era && !must_short_dump_before(s);
 }
 
 /* Uses this connection for SHORT_DUMP_BEFORE, which searches the files before row `found` of SHOW
@@ -265,9 +278,12 @@ static void build_connect_state(struct source *s, struct buf *sql)
     buf_str(sql, "'");
 }
 
+/* A node of another cluster also sends heartbeats while it fetches a file. A short dump would take
+ * those for the end of the binlog. */
 static void build_heartbeat(struct source *s, struct buf *sql)
 {
-    uint64_t ns = duration_ns(SOURCE_HEARTBEAT_TIME);
+    bool is_short = s->short_dump != SHORT_DUMP_NONE && !s->peer.node_era;
+    uint64_t ns = duration_ns(is_short ? SOURCE_SHORT_HEARTBEAT_TIME : SOURCE_HEARTBEAT_TIME);
     buf_printf(sql, "SET @master_heartbeat_period= %" PRIu64, ns);
     if (s->peer.origin.flavour == FLAVOUR_MYSQL) {
         buf_printf(sql, ", @source_heartbeat_period= %" PRIu64, ns);
@@ -403,6 +419,7 @@ static void take_fact(struct source *s, enum source_fact fact)
     case BINLOG_ENGINE: peer->binlog_in_engine = value[0] != '\0'; break;
     case BASE_NAME: take_base_name(s, value); break;
     case CURRENT_FILE: take_current_file(s, first_row_value(s, s->result.ncols > 1 ? 1 : 0)); break;
+    case LAST_CONNECTION: s->skip_logs = s->result.nrows > 1; break;
     case BINARY_LOGS: take_binary_logs(s); break;
     case SEMI_SYNC:
         /* Register for semi-sync even while it is off at the source. Then ACKs work as soon as it
@@ -486,6 +503,8 @@ static const struct source_query source_queries[] = {
      ANY_ERROR},
     {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", nullptr, must_ask_current_file,
      CURRENT_FILE, ANY_ERROR},
+    {FOR_BOTH, LAST_CONNECTION_QUERY, nullptr, must_ask_last_connection, LAST_CONNECTION,
+     ANY_ERROR},
     {FOR_BOTH, "SHOW BINARY LOGS", nullptr, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
     {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", nullptr, is_nearly_caught_up,
      SEMI_SYNC, 1193},
@@ -648,7 +667,8 @@ static void source_request_dump(struct source *s)
 static bool query_is_optional(const struct source *s)
 {
     enum source_fact fact = source_queries[s->step].fact;
-    return fact == CURRENT_FILE || (fact == BINARY_LOGS && !must_short_dump_before(s));
+    return fact == CURRENT_FILE ||
+           ((fact == LAST_CONNECTION || fact == BINARY_LOGS) && !must_short_dump_before(s));
 }
 
 bool source_ask_give_up(struct source *s)

@@ -23,6 +23,9 @@
 
 /* heartbeat interval that we ask of the source */
 constexpr struct duration SOURCE_HEARTBEAT_TIME = MILLISECONDS(500);
+/* The same for a short dump. The source notices the end of a dump only when it writes to it, and
+ * until then the dump may occupy the only connection that we can get. */
+constexpr struct duration SOURCE_SHORT_HEARTBEAT_TIME = MILLISECONDS(50);
 /* After this time without data, the source gets one more second, because this process may have been
  * suspended. Then the connection is closed. This does not apply while reading is paused. */
 constexpr struct duration SOURCE_SILENCE = SECONDS(5);
@@ -48,6 +51,15 @@ constexpr int SOURCE_NEARLY_CAUGHT_UP = 16 << 20;
  * each round through all addresses. */
 constexpr struct duration SOURCE_BACKOFF_FIRST_TIME = MILLISECONDS(100);
 constexpr struct duration SOURCE_BACKOFF_MAX = MILLISECONDS(10000);
+
+/* An attempt that has not connected by then is given up, because TCP would wait ever longer between
+ * its own attempts. */
+constexpr struct duration SOURCE_CONNECT_TIME = SECONDS(2);
+/* At a full source the link competes for the reserve (client.h) with each client that is being
+ * refused. So it repeats the login this often, after a random delay of up to that time, before it
+ * counts as failed. */
+constexpr unsigned SOURCE_FULL_LOGINS = 100;
+constexpr struct duration SOURCE_FULL_DELAY = MILLISECONDS(40);
 
 /* The real dump is preceded by short dumps on separate connections. Each answers one question. */
 enum source_short_dump {
@@ -189,6 +201,7 @@ struct source {
     struct feeds *feeds;
     enum cluster_reach reach; /* what the link has found; see source_reachable */
     struct client *client;    /* connects and logs in; NULL before and after that */
+    unsigned full_logins;     /* attempts at this connection that have ended with error 1040 */
     struct client_link link;
     struct result result;
     uint64_t bytes_at_boundary; /* status.bytes at the end of the last transaction */
@@ -204,7 +217,7 @@ struct source {
     /* The last dump began far behind. A busy source writes gigabytes in SOURCE_RECENT_TIME, so the
      * next connection asks again how much is left. */
     bool was_far_behind;
-    bool skip_logs;      /* SHOW BINARY LOGS got no answer, so the next connection leaves it out */
+    bool skip_logs;      /* SHOW BINARY LOGS got no answer, or might get none, so it is left out */
     bool skip_base_name; /* log_bin_basename has turned out not to be the name of the files */
     bool skip_current_file; /* the link is past all files that may be torn, or got no answer */
     char found_file[FILE_NAME_SIZE]; /* the file to begin with, from SHORT_DUMP_FIND and
@@ -248,6 +261,9 @@ void source_disconnect(struct source *s);
  * is MySQL's error number, or 0. Always returns false. */
 bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
+/* The source has refused the login with error 1040. The timer repeats only that login, so the short
+ * dumps that are done stay valid. After SOURCE_FULL_LOGINS it is a failure like any other. */
+void source_is_full(struct source *s, const char *why);
 /* Call it by one of the two names below. `lacks`: refused only for now. Always returns false. */
 bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));

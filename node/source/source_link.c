@@ -10,7 +10,7 @@
 
 constexpr int MAX_CANDIDATES = 64; /* source.refused has one bit for each */
 constexpr int UNREACHABLE = 2003;  /* MySQL's error number for a failed connect */
-/* longest delay after a failed connect */
+/* longest delay after a failed connect, or a login at a full source */
 constexpr struct duration UNREACHABLE_MAX = SECONDS(1);
 
 /* For each phase, the phases that may follow it, as bits. Besides these, the link can be switched
@@ -73,9 +73,15 @@ void source_set_short_dump(struct source *s, enum source_short_dump short_dump)
 void source_disconnect(struct source *s)
 {
     s->connection++;
-    s->status.read = 0;
+    s->status.read = s->full_logins = 0;
     env_timer_stop(&s->timer);
     client_free(&s->client);
+    /* A dump never reads, so only a failed write ends it and frees its connection on the source. */
+    if (s->link.stream &&
+        (s->status.phase == SOURCE_PROVING || s->status.phase == SOURCE_STREAMING)) {
+        env_stream_abort(s->link.stream);
+        s->link.stream = nullptr;
+    }
     client_link_close(&s->link);
     source_early_ack_end(s);
     feeds_forget_position(s->feeds);
@@ -175,14 +181,26 @@ __attribute__((format(printf, 3, 0))) static void note_error(struct source *s, u
     s->status.error_wall = env_wall(s->loop);
 }
 
+__attribute__((format(printf, 3, 4))) static void set_error(struct source *s, uint16_t code,
+                                                            const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    note_error(s, code, fmt, ap);
+    va_end(ap);
+}
+
+static struct duration random_delay(struct source *s, struct duration limit)
+{
+    uint32_t jitter;
+    env_random(s->loop, &jitter, sizeof jitter);
+    return MILLISECONDS(duration_ms(limit) / 2 + jitter % (duration_ms(limit) / 2 + 1));
+}
+
 /* Waits before the next attempt. The delay grows after each round through all addresses. */
 static void retry_after_delay(struct source *s, bool full_round)
 {
-    uint32_t jitter;
-    struct duration limit = full_round ? s->backoff : SOURCE_BACKOFF_FIRST_TIME;
-    env_random(s->loop, &jitter, sizeof jitter);
-    struct duration duration =
-        MILLISECONDS(duration_ms(limit) / 2 + jitter % (duration_ms(limit) / 2 + 1));
+    struct duration duration = random_delay(s, full_round ? s->backoff : SOURCE_BACKOFF_FIRST_TIME);
     if (full_round) {
         s->refused &= ~s->lacking; /* retry the servers that were refused only for now */
         s->backoff = time_min(SOURCE_BACKOFF_MAX, duration_mul(s->backoff, 2));
@@ -201,8 +219,8 @@ bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
     note_error(s, code, fmt, ap);
     va_end(ap);
     source_disconnect(s);
-    if (code == UNREACHABLE && time_gt(s->backoff, UNREACHABLE_MAX)) {
-        /* Probably the source is restarting. Its commits will wait for us, so do not wait long. */
+    if ((code == UNREACHABLE || code == ER_CON_COUNT) && time_gt(s->backoff, UNREACHABLE_MAX)) {
+        /* The source's commits wait for us, or will after its restart, so do not wait long. */
         s->backoff = UNREACHABLE_MAX;
     }
     if (!streamed) { /* a source that we were following is tried again before the other addresses */
@@ -214,6 +232,18 @@ bool source_failed(struct source *s, uint16_t code, const char *fmt, ...)
         memcpy(s->status.error, s->refusal, sizeof s->status.error);
     }
     return false;
+}
+
+void source_is_full(struct source *s, const char *why)
+{
+    CHECK(s->status.phase == SOURCE_CONNECTING);
+    if (++s->full_logins == SOURCE_FULL_LOGINS) {
+        source_failed(s, ER_CON_COUNT, "%s", why);
+        return;
+    }
+    set_error(s, ER_CON_COUNT, "%s", why);
+    client_free(&s->client);
+    env_timer_start(&s->timer, random_delay(s, SOURCE_FULL_DELAY));
 }
 
 bool source_refuse(struct source *s, bool lacks, const char *fmt, ...)

@@ -170,6 +170,7 @@ static const struct env_ops env_uv_ops = {
     .stream_pending = stream_pending,
     .stream_pause = stream_pause,
     .stream_reset_at_death = stream_reset_at_death,
+    .stream_abort = stream_abort,
     .stream_hand = stream_hand,
     .stream_detach = stream_detach,
     .stream_close = stream_close,

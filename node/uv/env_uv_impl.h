@@ -143,6 +143,7 @@ void stream_gather(struct env_stream *stream, const struct span *spans, size_t c
 size_t stream_pending(struct env_stream *stream);
 void stream_pause(struct env_stream *stream, bool paused);
 void stream_reset_at_death(struct env_stream *stream);
+void stream_abort(struct env_stream *stream);
 void stream_hand(struct env_stream *stream, const struct env_stream_handler *handler, void *owner);
 [[nodiscard]] struct env_socket *stream_detach(struct env_stream *stream);
 void stream_close(struct env_stream *stream);
@@ -248,6 +249,7 @@ struct env_stream {
 /* env_uv_link.c */
 struct link *link_new(struct env_stream *stream, bool is_path);
 void link_close(struct link *link); /* closes it at once; the stream gets no more calls from it */
+void link_abort(struct link *link); /* the same, but the peer gets a reset */
 /* sends the remaining bytes, and closes it when the peer does, or after a second */
 void link_linger(struct link *link);
 /* Both functions return 0 or an error code of libuv. Bytes that the kernel does not take at once

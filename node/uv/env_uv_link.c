@@ -76,15 +76,25 @@ void link_reset_at_close(struct link *link, bool resets)
     link->resets = resets;
 }
 
-void link_close(struct link *link)
+static void link_end(struct link *link, bool resets)
 {
-    link_reset_at_close(link, false);
+    link_reset_at_close(link, resets);
     link->stream = nullptr;
     if (!link->closing) {
         link->closing = true;
         uv_close(&link->h.any, link_handle_closed); /* requests under way end with UV_ECANCELED */
         uv_close((uv_handle_t *)&link->timer, link_handle_closed);
     }
+}
+
+void link_close(struct link *link)
+{
+    link_end(link, false);
+}
+
+void link_abort(struct link *link)
+{
+    link_end(link, true);
 }
 
 int link_fd(const struct link *link)

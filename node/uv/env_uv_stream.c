@@ -279,3 +279,13 @@ void stream_close(struct env_stream *stream)
     }
     stream_free(stream);
 }
+
+void stream_abort(struct env_stream *stream)
+{
+    loop_check(stream->loop);
+    if (stream->link && stream->state == STREAM_OPEN) {
+        link_abort(stream->link);
+        stream->link = nullptr;
+    }
+    stream_close(stream);
+}

@@ -199,6 +199,8 @@ struct env_ops {
     /* Frees the stream; none of its callbacks is called any more. Written bytes are still sent if
      * the peer takes them within a second. */
     void (*stream_close)(struct env_stream *stream);
+    /* The same, but it resets the connection, so the peer's next write fails. May be NULL. */
+    void (*stream_abort)(struct env_stream *stream);
 
     int (*open)(struct env *env, const char *path, int flags, struct env_file **file,
                 struct errmsg *em);
@@ -428,6 +430,10 @@ static inline void env_stream_set_owner(struct env_stream *s,
 static inline void env_stream_close(struct env_stream *s)
 {
     ENV_OF(s)->ops->stream_close(s);
+}
+static inline void env_stream_abort(struct env_stream *s)
+{
+    (ENV_OF(s)->ops->stream_abort ? ENV_OF(s)->ops->stream_abort : ENV_OF(s)->ops->stream_close)(s);
 }
 
 [[nodiscard]] static inline int env_open(struct env *env, const char *path, int flags,

@@ -92,6 +92,9 @@ static struct decision find_stall(const struct observation *o)
     if (o->statements_hang) {
         return found(CAUSE_HUNG, "the source answers no statement");
     }
+    if (o->link == LINK_FULL) { /* clients would fill the next source, too */
+        return found(CAUSE_NONE, "the source has no connection left for the leader");
+    }
     if (o->link == LINK_OPENING) { /* on a slow source, that can take many seconds */
         return keep_last_cause(o, o->commits_wait ? "the leader is connecting to the source"
                                                   : nullptr);

@@ -26,6 +26,7 @@ enum link_state {
     LINK_IDLE,    /* it streams, and gets heartbeats */
     LINK_BUSY,    /* it is receiving a large transaction */
     LINK_DENIED,  /* the source has refused the login */
+    LINK_FULL,    /* the same, because it has no connection left */
     LINK_BROKEN
 };
 

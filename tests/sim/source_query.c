@@ -240,6 +240,10 @@ static bool query_answer_settings(struct session *s, const char *sql)
             return true;
         }
     }
+    if (strstr(sql, "threads_connected' and")) { /* it is never full */
+        answer_variable(s, "Threads_connected", nullptr);
+        return true;
+    }
     if (strstr(sql, "show global status")) {
         answer_variable(s, "Rpl_semi_sync_source_status", o->no_semi_sync ? "OFF" : "ON");
         return true;

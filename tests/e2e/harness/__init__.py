@@ -1,6 +1,6 @@
 """The harness for tests with real servers. docs/internals/testing.md shows how to write and run such a test."""
 
-from .application import Pool, Requests
+from .application import DEFAULT_LIMITS, Crowd, Pool, Requests
 from .browser import Browser
 from .busy_source import BusySource
 from .cli import check_refusal
@@ -75,6 +75,8 @@ __all__ = [
     "World",
     "Attended",
     "Volumes",
+    "Crowd",
+    "DEFAULT_LIMITS",
     "Pool",
     "Requests",
     "check_refusal",

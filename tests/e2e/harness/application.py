@@ -1,4 +1,4 @@
-"""An application behind the proxy, which never retries: clients that connect for each request, and a real pool.
+"""An application that never retries: clients that connect for each request, and a real pool.
 
 Each part has `tries`, a list of the ledger's Try. An outcome other than OK is the error that the client saw.
 """
@@ -6,8 +6,9 @@ Each part has `tries`, a list of the ledger's Try. An outcome other than OK is t
 import itertools
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
-from .ledger import OK, Try
+from .ledger import OK, REFUSALS, REFUSED, UNKNOWN, Try
 from .network import LOOPBACK
 from .programs import E2E, need_node_program
 from .server import PASSWORD
@@ -70,6 +71,73 @@ class Requests(Part):
 
     def stop(self):
         self.stopping.set()
+
+
+DEFAULT_LIMITS = ["--max-connections=151"]  # the servers of the tests have fewer
+
+
+class Crowd:
+    """A busy web site: `rate` requests a second, each on a new connection, whether or not earlier ones have returned.
+
+    A request gives up after two seconds, but its commit keeps waiting on the server. The requests go to the first of
+    `servers`, and move on to the next when that one is down, read-only or taken out of service.
+    """
+
+    TOO_MANY_CONNECTIONS = 1040
+
+    def __init__(self, world, *servers, rate):
+        self.ledger, self.servers, self.at = world.ledger, servers, 0
+        self.client, self.stopping, self.refused_at = next(self.ledger.clients), threading.Event(), None
+        world.cleanup.callback(self.stop)
+        self.running = world.background(self.run, rate)
+
+    def run(self, rate):
+        with ThreadPoolExecutor(3 * rate) as requests:
+            due = now()
+            while not self.stopping.wait(max(0, due - now())):
+                due = max(due + 1 / rate, now() - 0.1)
+                requests.submit(self.request, self.at)
+
+    def request(self, at):
+        server = self.servers[at]
+        try:
+            if server.unrouted:
+                raise OSError
+            with Session(user="app", password=PASSWORD, timeout=2, unix_socket=str(server.socket)) as session:
+                self.commit(session, server)
+        except (SqlError, OSError) as error:
+            if error.args[:1] == (self.TOO_MANY_CONNECTIONS,):
+                self.refused_at = now()
+            elif self.at == at:
+                self.at = (at + 1) % len(self.servers)
+
+    def commit(self, session, server):
+        row, began, outcome = next(self.ledger.ids), now(), UNKNOWN
+        try:
+            session.sql(f"INSERT INTO hf_load.commits VALUES ({row}, {self.client}, '')")
+            outcome = OK
+        except SqlError as error:
+            outcome = REFUSED if error.args[0] in REFUSALS else UNKNOWN
+            raise
+        finally:
+            self.ledger.tries.append(Try(row, self.client, server, began, now(), outcome))
+
+    def wait_full(self):
+        """Waits until the server refuses requests, because it has no connection left."""
+        __tracebackhide__ = True
+        began = now()
+        wait_until(lambda: self.refused_at and self.refused_at > began, what="the source is full")
+
+    def wait_commit(self):
+        """Returns the seconds until a request that begins from now on has succeeded."""
+        __tracebackhide__ = True
+        began = now()
+        first = wait_until(lambda: next((t for t in self.ledger.commits(began) if t.began > began), None))
+        return first.ended - began
+
+    def stop(self):
+        self.stopping.set()
+        self.running.result(60)
 
 
 class Pool(Part):

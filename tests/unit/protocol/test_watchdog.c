@@ -55,6 +55,7 @@ static void a_busy_source_stays(void)
     EXPECT_NOTHING(CAUSE_NONE, (void)o); /* a lock, or max_connections */
     EXPECT_NOTHING(CAUSE_NONE, o.redo_hangs = true);
     EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_DENIED);
+    EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_FULL, o.commits_wait = o.probe_hangs = true);
     EXPECT_NOTHING(CAUSE_NONE, o.guard.health = VOLUME_OVERLOADED,
                    o.probe_hangs = o.commits_wait = o.statements_hang = true);
     EXPECT_NOTHING(CAUSE_NONE, o.link = LINK_OPENING, o.commits_wait = true);

@@ -18,6 +18,7 @@
 #include "protocol/wire/auth_client.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/wire.h"
+#include "tools/common/client/clock.h"
 #include "tools/common/client/task.h"
 
 #include <errno.h>
@@ -37,6 +38,7 @@
 /* Bytes: the largest packet that is accepted, and the size of one read from the socket. */
 constexpr int PACKET_MAX = 64 << 20;
 constexpr int READ_SIZE = 65536;
+constexpr int FULL_PAUSE_MS = 30; /* between two logins at a full server */
 
 struct conn {
     int fd;
@@ -48,6 +50,7 @@ struct conn {
     int64_t deadline; /* end of the current step, monotonic milliseconds */
     uint32_t caps;
     char version[128];
+    bool is_full; /* the login has failed with error 1040 */
     uint8_t chunk[READ_SIZE];
 };
 
@@ -328,6 +331,7 @@ static const char *conn_system_user(void)
     };
     struct client_auth *auth = client_auth_new(&auth_opts);
     int rv = conn_log_in(c, auth, refused, em);
+    c->is_full = rv && client_auth_result(auth)->code == ER_CON_COUNT;
     if (opts->seen) {
         *opts->seen = client_auth_result(auth)->key;
     }
@@ -360,20 +364,25 @@ int conn_open(const struct conn_opts *opts, struct conn **conn, bool *refused, s
 {
     struct conn *c;
     *conn = nullptr;
-    *refused = false;
     struct env_addr addr = opts->addr;
     if (opts->ip) {
         snprintf(addr.host, sizeof addr.host, "%s", opts->ip);
     }
-    int rv = conn_connect(&addr, opts->connect_ms, &c, em);
-    c->answer_ms = opts->answer_ms;
-    rv = rv ? rv : conn_open_session(c, opts, refused, em);
-    if (rv) {
+    for (int64_t end = conn_clock_ms() + opts->full_ms;; clock_sleep(FULL_PAUSE_MS)) {
+        *refused = false;
+        int rv = conn_connect(&addr, opts->connect_ms, &c, em);
+        c->answer_ms = opts->answer_ms;
+        rv = rv ? rv : conn_open_session(c, opts, refused, em);
+        if (!rv) {
+            *conn = c;
+            return 0;
+        }
+        bool repeats = c->is_full && conn_clock_ms() < end;
         conn_free(c);
-        return rv;
+        if (!repeats) {
+            return rv;
+        }
     }
-    *conn = c;
-    return 0;
 }
 
 bool conn_is_listening(const struct env_addr *addr)

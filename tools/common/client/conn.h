@@ -38,6 +38,9 @@ struct conn_opts {
     const char *for_address; /* the client on whose behalf holdfast-watch logs in; may be NULL */
     unsigned connect_ms;     /* milliseconds for the connect and the login */
     unsigned answer_ms;      /* milliseconds for each answer */
+    /* A full server's reserve for administrators is briefly taken by each client that it refuses.
+     * So a login that gets error 1040 is repeated for this many milliseconds. */
+    unsigned full_ms;
 };
 
 /* Connects and logs in. *refused: the server refused the account; its error is in `em`. After any

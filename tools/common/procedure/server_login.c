@@ -31,6 +31,7 @@
 
 constexpr int PASSWORD_FILE_MAX = 8192; /* bytes */
 constexpr int QUICK_CONNECT_MS = 2000;
+constexpr int FULL_SERVER_MS = 2000; /* see conn_opts.full_ms */
 constexpr int CA_MAX = 1 << 20;
 
 struct login_target {
@@ -384,6 +385,7 @@ bool server_authenticate(struct run *r, struct server *s)
         .connect_ms = quickly ? QUICK_CONNECT_MS : r->node->timeout * 1000,
         .answer_ms = r->deadline.server && r->change.has_step ? QUICK_CONNECT_MS
                                                               : r->node->timeout * 1000,
+        .full_ms = r->options.unattended ? 0 : FULL_SERVER_MS,
     };
     if (run_ok(r) && login_choose_tls(r, t, &opts, &ca) &&
         conn_open(&opts, &s->conn, &refused, &em)) {
