@@ -14,6 +14,7 @@
 
 constexpr int KEEP_UP_MS = 500; /* for a node to apply the newest entries */
 constexpr int POLL_MS = 10;
+constexpr int LOOKUP_PAUSE_S = 30; /* after a name has led to no node */
 
 bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes)
 {
@@ -55,7 +56,7 @@ bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes)
 }
 
 /* SHOW REPLICA STATUS has an IPv6 address without brackets, so both spellings count. */
-const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port)
+const struct node_place *nodes_find_exact(const struct nodes *nodes, const char *host_and_port)
 {
     for (const struct node_place *node = nodes->all; node < nodes->all + nodes->n; node++) {
         char plain[SERVER_NAME_SIZE];
@@ -65,6 +66,49 @@ const struct node_place *nodes_find(const struct nodes *nodes, const char *host_
         }
     }
     return nullptr;
+}
+
+/* Returns the only node with the same port and IP address. A name for several nodes is a load
+ * balancer's. */
+static const struct node_place *nodes_resolve(const struct nodes *nodes, const char *host_and_port)
+{
+    const struct node_place *found = nullptr;
+    struct env_addr addr;
+    if (env_addr_parse(host_and_port, PORT_CLIENTS, &addr, nullptr) || addr.is_path) {
+        return nullptr;
+    }
+    for (const struct node_place *node = nodes->all; node < nodes->all + nodes->n; node++) {
+        if (conn_is_same_endpoint(&addr, &node->addr)) {
+            if (found && found->id != node->id) {
+                return nullptr;
+            }
+            found = found ? found : node;
+        }
+    }
+    return found;
+}
+
+/* The result of a lookup is kept: `replica watch` asks each second, a name server may be slow, and
+ * container platforms drop the name of a dead node. */
+const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port)
+{
+    static struct {
+        char alias[SERVER_NAME_SIZE], node[SERVER_NAME_SIZE]; /* node "": none was found */
+        double at;
+    } last;
+    const struct node_place *node = nodes_find_exact(nodes, host_and_port);
+    if (node) {
+        return node;
+    }
+    if (!strcmp(last.alias, host_and_port) && ((node = nodes_find_exact(nodes, last.node)) ||
+                                               clock_seconds() - last.at < LOOKUP_PAUSE_S)) {
+        return node;
+    }
+    node = nodes_resolve(nodes, host_and_port);
+    snprintf(last.alias, sizeof last.alias, "%s", host_and_port);
+    snprintf(last.node, sizeof last.node, "%s", node ? node->name : "");
+    last.at = clock_seconds();
+    return node;
 }
 
 /* Returns the node for the n-th server, among those that have applied the log up to `index`. */

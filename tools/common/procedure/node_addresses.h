@@ -28,7 +28,10 @@ struct nodes {
 bool nodes_read(struct run *r, const struct server *s, struct nodes *nodes);
 /* The same, if r->rows has the answer to SHOW CLUSTER NODES already. */
 bool nodes_take(struct run *r, const struct server *s, struct nodes *nodes);
+/* Finds the node at a replica's Source_Host and Source_Port, even under another name. */
 const struct node_place *nodes_find(const struct nodes *nodes, const char *host_and_port);
+/* The same, only by the address that the node advertises. */
+const struct node_place *nodes_find_exact(const struct nodes *nodes, const char *host_and_port);
 
 /* Reads the nodes, and chooses one for this server. That node has applied all that this run has
  * changed, such as the server's new account. False: there is none, and *chosen is unchanged; the

@@ -404,6 +404,9 @@ static void server_read_replica(struct run *r, struct server *s, const struct re
              s->dialect.has_gtid_sets ? run_either(r, rows, "Source_UUID", "Master_UUID") : "");
     s->has_ca = run_either(r, rows, "Source_SSL_CA_File", "Master_SSL_CA_File")[0] ||
                 run_either(r, rows, "Source_SSL_CA_Path", "Master_SSL_CA_Path")[0];
+    s->verifies_name = s->has_ca &&
+                       value_is_yes(run_either(r, rows, "Source_SSL_Verify_Server_Cert",
+                                               "Master_SSL_Verify_Server_Cert"));
     s->has_until = strcasecmp(run_cell_in(r, rows, 0, "Until_Condition"), "None") != 0;
     s->behind = strtoul(run_either(r, rows, "Seconds_Behind_Source", "Seconds_Behind_Master"),
                         nullptr, 10);

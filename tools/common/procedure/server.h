@@ -82,6 +82,7 @@ struct server {
     bool has_until;          /* it was started with UNTIL */
     unsigned long behind;    /* its own Seconds_Behind_Source; 0 if that is NULL */
     char source_user[100];   /* its account on its source */
+    bool verifies_name;      /* the certificate of its source has to cover Source_Host */
     bool has_ca;             /* it has a CA with which it can verify its source */
     bool filters_ids;        /* it has a filter by server_id or GTID domain */
     bool has_relay_position; /* false: it could not read the file that also has its delay */

@@ -12,6 +12,7 @@
  * A replica is not moved if
  * - one of its threads is stopped, or it was started with UNTIL: this is intentional;
  * - it does not read by GTID, or has several channels;
+ * - it verifies the certificate of its node, under a name that the node does not advertise;
  * - MariaDB: the nodes could not give it everything that is in its relay log;
  * - the source is being changed, or another holdfast command is working on it.
  * The problems replica_stopped and replica_stranded name it then.
@@ -98,11 +99,14 @@ static enum move_task move_choose_task(struct run *r, struct server *s, const st
         return MOVE_NOTHING;
     }
     const struct node_place *node = nodes_find(nodes, s->source);
+    /* The certificates may not cover the addresses that the nodes advertise. */
+    bool needs_its_name = s->verifies_name && !nodes_find_exact(nodes, s->source);
     /* A connection to a silent machine looks good for a minute. But a connection to a former
-     * address that works leads to something else. */
-    if (move_may_restart(s) && node &&
+     * address that works leads to something else. A node that is far behind sends its replicas
+     * away. */
+    if (move_may_restart(s) && node && !needs_its_name &&
         (node->status == MEMBER_IS_UNREACHABLE || node->disk_hangs ||
-         (node->status == MEMBER_IS_FORMER && !s->running))) {
+         (!node->serves && !s->running))) {
         return MOVE_TO_OTHER_NODE;
     }
     if (move_may_restart(s) && m->unseen_since > 0 &&
