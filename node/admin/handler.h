@@ -77,10 +77,17 @@ struct sql_language {
 
 /* Handlers on the loop call this if their reply must contain everything that was committed before
  * the statement came. The statement then runs again when this node has applied all of that
- * (node/admin/sql_run.c). */
+ * (node/admin/sql_run.c). If no majority confirms that, the reply gets a warning. */
 static inline void sql_wants_current(const struct sql_call *call)
 {
     call->request->wants_current = true;
+}
+
+/* The same for a reply that says what the cluster holds. Nobody reads the warnings of such a
+ * statement, so it fails instead, after waiting long enough for an election. */
+static inline void sql_needs_current(const struct sql_call *call)
+{
+    call->request->wants_current = call->request->needs_current = true;
 }
 
 /* Values that a handler on a worker can ask the loop for. It can also ask for a variable, by its
@@ -91,6 +98,7 @@ static inline void sql_wants_current(const struct sql_call *call)
 /* Has no value. Asking for it makes the statement wait until this node has everything that was
  * committed before the statement came. */
 #define SQL_CURRENT "current"
+#define SQL_CONFIRMED "confirmed" /* the same with sql_needs_current */
 /* Asks for a value that only the loop knows. Returns NULL if the loop has not sent it yet. Then the
  * handler must return. The statement runs again from its beginning when the loop has sent the value
  * (session->loop_values). */

@@ -15,6 +15,7 @@
 #include "node/admin/forward.h"
 #include "node/admin/handler.h"
 #include "node/serve/serve.h"
+#include "node/serve/staleness.h"
 
 #include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
@@ -366,7 +367,14 @@ void sql_wait_stop(struct control *control)
 
 static void node_is_current(void *arg, int status)
 {
+    /* Each takes a second. Together they outlast an election, but not the timeout of a command. */
+    constexpr unsigned READS_MAX = 4;
     struct sql_request *request = arg;
+    if (status && request->needs_current && ++request->failed_reads < READS_MAX &&
+        status != E_CANCELED && !request->control->closing) {
+        cluster_read(request->control->cluster, node_is_current, request);
+        return;
+    }
     request->current = status ? status : 1;
     sql_run(request->control, request);
 }
@@ -380,7 +388,11 @@ static bool reply_must_wait(struct sql_call *call)
     }
     struct sql_request *request = call->request;
     if (!request->wants_current || request->current || call->failed) {
-        if (request->current < 0) {
+        if (request->current < 0 && request->needs_current) {
+            LOCAL_STR(why) = staleness_explain(call->control->cluster, request->current);
+            reply_free(&request->reply);
+            reply_fail(&request->reply, ERROR_no_majority, "%s", why);
+        } else if (request->current < 0) {
             reply_note(&request->reply, "Warning", ERROR_no_majority,
                        "%s: the newest transactions may be missing from this result",
                        request->current == E_BUSY ? "this node has not caught up with the cluster"

@@ -254,7 +254,7 @@ static void wait_for_gtids(struct sql_call *call, enum flavour flavour, int64_t 
     } else if (may_wait(call, call->n_args > 1 ? &args[1] : nullptr, flavour == FLAVOUR_MYSQL)) {
         call->statement->awaited = awaited;
         call->asks = call->failed = true;
-    } else {
+    } else if (sql_ask(call, SQL_CONFIRMED)) { /* the other nodes may have the rest */
         *value = sql_value_number(over);
     }
 }

@@ -98,7 +98,7 @@ void sql_show_log_status(struct sql_call *call)
         if (state->executed && !sql_is_mariadb(call)) {
             gtid_set_print(state->executed, &gtids);
         }
-        sql_wants_current(call);
+        sql_needs_current(call);
         reply_log_status(call, file ? file->name : nullptr, state->boundary, buf_cstr(&gtids));
     }
 }

@@ -153,7 +153,7 @@ static void get_held(const struct sql_call *call, struct buf *out)
 
 static void get_executed(const struct sql_call *call, struct buf *out)
 {
-    sql_wants_current(call);
+    sql_needs_current(call);
     get_held(call, out);
 }
 
@@ -206,7 +206,7 @@ static void get_unlogged(const struct sql_call *call, struct buf *out)
 static void get_position(const struct sql_call *call, struct buf *out)
 {
     const struct state *state = cluster_state(call->control->cluster);
-    sql_wants_current(call);
+    sql_needs_current(call);
     if (state->executed) {
         gtid_set_print_position(state->executed, out);
     }
@@ -461,6 +461,10 @@ char *sql_variable_tell(struct sql_call *call, const char *name)
     const struct sql_variable *variable = sql_variable_find(call, name);
     if (strcmp(name, SQL_CURRENT) == 0) {
         sql_wants_current(call);
+        return mem_str("");
+    }
+    if (strcmp(name, SQL_CONFIRMED) == 0) {
+        sql_needs_current(call);
         return mem_str("");
     }
     return strcmp(name, SQL_HELD) == 0      ? get_text(call, get_held)

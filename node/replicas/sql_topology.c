@@ -7,6 +7,7 @@
 #include "node/replicas/handlers.h"
 #include "node/replicas/roster.h"
 #include "node/replicas/verification.h"
+#include "node/serve/serve.h"
 #include "node/source/source.h"
 
 #include <stdio.h>
@@ -59,7 +60,7 @@ static void put_node(const struct tree *t, const struct cluster_member_info *m)
                        : m->role == CLUSTER_STANDBY ? "standby"
                                                     : "spare";
     TABLE_ROW(t->table, TOPOLOGY_KIND_NAMES[TOPOLOGY_NODE], m->id,
-              unless_empty(nodes_address(t->control, m)), role,
+              unless_empty(serve_address_of(t->control->cluster, m)), role,
               MEMBER_STATUS_NAMES[nodes_status(m)], unless_empty(m->version));
     end_row(t->table);
 }
@@ -69,7 +70,7 @@ static uint64_t find_node(const struct tree *t, const struct sighting *seen, siz
 {
     const struct table *connections = roster_table(t->control);
     for (size_t i = 0; seen->upstream[0] && i < t->n_nodes; i++) {
-        if (!strcmp(seen->upstream, nodes_address(t->control, &t->nodes[i]))) {
+        if (!strcmp(seen->upstream, serve_address_of(t->control->cluster, &t->nodes[i]))) {
             return t->nodes[i].id;
         }
     }

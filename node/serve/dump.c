@@ -13,6 +13,12 @@
  * others. DUMP_QUEUE_MIN is always allowed, so very many slow replicas may exceed the total. A dump
  * that waits for its replica also frees its read buffer.
  *
+ * A stale node (staleness.h): a replica that has everything would show no lag and no error. So its
+ * connection is closed. It reconnects at once, and is refused when it registers, which puts the
+ * reason into its status until the next attempt. That attempt gets a dump again. A replica gives up
+ * after some attempts in a row without an event, ten by default on MySQL 8.4, so it must not be
+ * refused twice. Readers stay connected, because some of them never reconnect.
+ *
  * Failure modes: see dump_error.c. In the middle of a large event no error packet can be sent, so
  * the connection is just closed. If a replica vanishes, its stream notices that nobody confirms the
  * next heartbeat or keep-alive probe, and closes. */
@@ -256,12 +262,39 @@ static void dump_give_way(struct dump *d, struct instant began)
     }
 }
 
+static _Atomic uint32_t *sent_away_slot(const struct worker *w, uint32_t server_id)
+{
+    return &w->anchor->sent_away[server_id % SENT_AWAY_SLOTS];
+}
+
+/* Call it when there is nothing to send. Bytes that are still queued would be lost with the
+ * connection, so the dump then waits for dump_drained. */
+static void send_away_if_stale(struct dump *d)
+{
+    struct worker *w = d->session->worker;
+    if (w->stale && d->is_server && !dump_is_over(d) && !is_inside_transaction(d) &&
+        !env_stream_pending(d->session->stream)) {
+        *sent_away_slot(w, d->server_id) = d->server_id;
+        session_end(d->session);
+    }
+}
+
+bool dump_was_sent_away(struct worker *w, uint32_t server_id)
+{
+    uint32_t expected = server_id;
+    return server_id &&
+           atomic_compare_exchange_strong(sent_away_slot(w, server_id), &expected, 0) && w->stale;
+}
+
 static void dump_send_events(struct dump *d)
 {
     struct errmsg em = {""};
     if (dump_is_over(d) || d->phase < DUMP_OPENING || (!d->iterator && !dump_open(d))) {
         if (!dump_is_over(d)) {
             dump_flush(d);
+        }
+        if (d->phase > DUMP_OPENING) {
+            send_away_if_stale(d);
         }
         return;
     }
@@ -312,6 +345,8 @@ static void dump_send_events(struct dump *d)
     }
     if (rv && !dump_is_over(d)) {
         dump_give_way(d, began);
+    } else if (!waits) {
+        send_away_if_stale(d);
     }
     struct worker *w = d->session->worker;
     if (d->moved && !dump_is_over(d) && !w->reporting_soon && !w->closing) {
@@ -347,6 +382,8 @@ void dump_drained(struct dump *d)
     update_queued(d);
     if (d->phase == DUMP_FULL) {
         dump_enter(d, DUMP_SENDING);
+        dump_send_events(d);
+    } else if (d->session->worker->stale) {
         dump_send_events(d);
     }
 }
@@ -510,7 +547,12 @@ void dump_held(struct dump *d, const struct gtid_set *held)
         (void)gtid_set_subtract(ahead, held);
     }
     gtid_set_cut(ahead, AHEAD_MAX);
+    bool is_ahead = !gtid_set_is_empty(ahead);
     dump_note(d, NOTE_DUMP_AHEAD, ahead);
+    /* No leader will judge it soon, and it would look healthy while it waits. */
+    if (is_ahead && d->session->worker->stale) {
+        dump_judged(d, SERVE_GO_ON, nullptr);
+    }
 }
 
 void dump_current(struct dump *d, int status)

@@ -43,4 +43,7 @@ bool dump_filter_is_outdated(const struct dump *dump);
 
 struct dump *dump_next(struct dump *dump); /* returns the next dump in the worker's list */
 
+/* Call it when a replica registers. True: it is to be refused this once, with worker.stale. */
+bool dump_was_sent_away(struct worker *worker, uint32_t server_id);
+
 #endif

@@ -12,6 +12,7 @@
  * behind. */
 #include "node/serve/worker.h"
 
+#include "node/serve/staleness.h"
 #include "protocol/admin/limits.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -93,6 +94,7 @@ struct serve {
     struct departed_replica *departed;
     size_t n_departed;
     struct refused refused_logins;
+    struct staleness *staleness;
     uint32_t last_id;
     struct session_slot *slots[SLOT_BUCKETS];
     /* sessions_max: default limit, from the number of file descriptors. sessions_peak: highest
@@ -661,7 +663,23 @@ size_t serve_sessions(const struct serve *serve)
     return serve->sessions;
 }
 
+const char *serve_address_of(const struct cluster *cluster, const struct cluster_member_info *m)
+{
+    const struct record *found = records_find(
+        &cluster_state(cluster)->records, &(struct record){.kind = RECORD_NODE, .node.id = m->id});
+    return m->reported ? m->serves_at : found ? found->node.address : "";
+}
+
 /* ---- open ---- */
+
+static void serve_staleness_changed(void *arg, const char *why)
+{
+    struct serve *serve = arg;
+    for (unsigned i = 0; i < serve->n_workers; i++) {
+        worker_order(serve->workers[i],
+                     ORDER(.kind = ORDER_STALE, .text = why ? mem_str(why) : nullptr));
+    }
+}
 
 static void worker_closed(struct worker *worker);
 
@@ -726,6 +744,7 @@ static void join_worker(struct worker *worker)
 {
     env_join(worker->env);
     view_unref(worker->view);
+    mem_free(worker->stale);
     mem_free(worker);
 }
 
@@ -786,6 +805,10 @@ int serve_open(const struct serve_host *host, struct store *store, struct view *
     for (unsigned i = 0; i < serve->n_workers; i++) {
         worker_open(serve->workers[i]);
     }
+    if (host->cluster) {
+        serve->staleness = staleness_new(serve->loop, host->cluster, serve_staleness_changed,
+                                         serve);
+    }
     for_each_parked(serve, serve_accepted);
     *out = serve;
     return 0;
@@ -813,6 +836,7 @@ void serve_close(struct serve *serve, void (*closed)(void *arg), void *arg)
     serve->closed_arg = arg;
     serve->closing = serve->n_workers;
     serve->anchor->serve = nullptr;
+    staleness_free(serve->staleness);
     close_listeners(serve);
     for (unsigned i = 0; i < serve->n_workers; i++) {
         worker_order(serve->workers[i], ORDER(.kind = ORDER_CLOSE));

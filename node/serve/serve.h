@@ -167,6 +167,8 @@ struct serve_session {
 /* Calls each() for all such connections, in no particular order. */
 void serve_each_session(struct serve *serve,
                         void (*each)(void *arg, const struct serve_session *session), void *arg);
+/* The address at which replicas reach a member. "": unknown, or it has none on the network. */
+const char *serve_address_of(const struct cluster *cluster, const struct cluster_member_info *m);
 /* Returns the number of all connections, including those of replicas. */
 size_t serve_sessions(const struct serve *serve);
 /* Ends listeners, sessions and workers, then calls closed(arg). */

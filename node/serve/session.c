@@ -582,6 +582,10 @@ uint16_t session_status(const struct session *s)
                 "Access denied for user '%s'@'%s' (using password: YES)", s->sql.user, s->sql.host);
         return 0;
     }
+    if (dump_was_sent_away(s->worker, r.server_id)) {
+        put_err(s->wire, ERROR_no_majority, "HY000", "%.500s", s->worker->stale);
+        return 0;
+    }
     session_clean_name(r.host);
     mem_free(s->registered);
     s->registered = mem_dup(&r, sizeof r);

@@ -140,6 +140,8 @@ static void apply_view(struct worker *w, struct view *view)
     }
 }
 
+static void worker_store_changed(struct store_sub *sub);
+
 static void run_order(struct env_msg *msg)
 {
     struct order *o = CONTAINER_OF(msg, struct order, msg);
@@ -149,6 +151,11 @@ static void run_order(struct env_msg *msg)
     switch (o->kind) {
     case ORDER_ACCEPT: worker_take_connection(w, o->socket, o->connection_id, o->how); break;
     case ORDER_VIEW: apply_view(w, o->view); break;
+    case ORDER_STALE:
+        mem_free(w->stale);
+        w->stale = o->text;
+        worker_store_changed(&w->sub);
+        break;
     case ORDER_END_SESSION:
         if (session && (o->why != END_NOT_LOGGED_IN || session->state == SESSION_LOGIN) &&
             (o->why != END_QUERY_KILLED || session->state == SESSION_RELAYING)) {

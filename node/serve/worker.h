@@ -20,6 +20,7 @@ struct session;
 struct dump;
 
 constexpr int WORKER_BUCKETS = 256;
+constexpr int SENT_AWAY_SLOTS = 1021;
 
 /* The part of `struct serve` that may outlive it. A statement that runs on the loop, and a dump
  * that waits for the cluster, each hold a reference: their answers may arrive after serve_close. */
@@ -30,6 +31,9 @@ struct serve_anchor {
     struct budget budget;                 /* memory of all sessions, without the queues of dumps */
     struct throttle *throttle;            /* for the logins on all workers */
     pthread_mutex_t throttle_lock;
+    /* The server ids of the replicas that a stale node has just disconnected, each at its id modulo
+     * the size. A replica whose entry is overwritten is merely disconnected once more. */
+    _Atomic uint32_t sent_away[SENT_AWAY_SLOTS];
 };
 
 struct worker {
@@ -47,6 +51,7 @@ struct worker {
     void (*closed)(struct worker *worker);  /* called on the loop, at the very end */
 
     struct view *view;
+    char *stale; /* why this node is stale (staleness.h); NULL: it is not */
     /* Time of the last log line about a failed login. Failures in the second after it are only
      * counted. */
     struct instant login_logged_at;
@@ -88,6 +93,7 @@ enum { ACCEPT_SERVE, ACCEPT_REFUSE /* answer with error 1040 */ };
 enum order_kind {
     ORDER_ACCEPT,      /* a new connection: `socket`; `how` is ACCEPT_... */
     ORDER_VIEW,        /* `view`: a new one, with a reference for the worker */
+    ORDER_STALE,       /* `text`: the new value of worker.stale */
     ORDER_END_SESSION, /* end the session, for the reason in `why` */
     ORDER_ANSWER,      /* `reply` to a statement that ran on the loop */
     ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `how` is 0 or an error */
@@ -105,6 +111,7 @@ struct order {
     int how;
     struct env_socket *socket;
     struct view *view;
+    char *text;
     enum session_end_reason why;
     struct reply reply;
     enum serve_verdict verdict;

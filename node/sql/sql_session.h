@@ -160,6 +160,8 @@ struct sql_request {
     /* the reply must contain everything that was committed before the statement came: see
      * sql_wants_current */
     bool wants_current;
+    bool needs_current; /* the statement fails otherwise: see sql_needs_current */
+    unsigned failed_reads;
     /* Result of the wait for wants_current. 0: no result yet; 1: this node is up to date; E_...: it
      * did not catch up in time. */
     int current;

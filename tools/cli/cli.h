@@ -46,6 +46,7 @@ struct command_options {
     bool all; /* all clusters of this machine */
     const char *listen;
     bool audit; /* history */
+    bool local; /* gtid show */
     bool force_restart, outdated, drill, mdoc, markdown, spare_host;
     struct {
         bool source, servers;

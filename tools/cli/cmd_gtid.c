@@ -10,7 +10,7 @@
 #include <string.h>
 
 constexpr int SET_TEXT_MAX = 64 << 20; /* bytes of a GTID set as text */
-constexpr int WAIT_EXTRA_S = 5; /* the answer to gtid wait may take so much longer than --timeout */
+constexpr int WAIT_EXTRA_S = 8; /* the answer to gtid wait may take so much longer than --timeout */
 
 /* Only MySQL's sets contain a colon. */
 static enum flavour gtids_flavour(const char *text)
@@ -31,17 +31,37 @@ static enum flavour gtids_flavour(const char *text)
     return set;
 }
 
+/* Reads the node's GTIDs. The first statement fails unless a majority confirms that the node is up
+ * to date, and has the same words for both flavours. */
+[[nodiscard]] static int gtids_read_confirmed(struct cli *cli, struct result *rows,
+                                              const char **set)
+{
+    int rv = node_query(
+        &cli->node, "SHOW VARIABLES WHERE Variable_name IN ('gtid_executed', 'gtid_binlog_pos')",
+        rows);
+    if (rv && cli->node.error_number == ERROR_no_majority) {
+        report_warn("to see what this node has, run holdfast gtid show --local");
+    }
+    return rv ? rv : cli_read_status(cli, STATUS_gtid_executed, rows, set);
+}
+
 [[nodiscard]] int cmd_gtid_show(struct cli *cli)
 {
     LOCAL_RESULT(r);
     const char *set;
-    int rv = cli_read_status(cli, STATUS_gtid_executed, &r, &set);
+    bool is_local = cli->options.local;
+    int rv = is_local ? cli_read_status(cli, STATUS_gtid_executed, &r, &set)
+                      : gtids_read_confirmed(cli, &r, &set);
     if (rv) {
         return rv;
+    }
+    if (is_local) {
+        report_warn("these are the GTIDs of this node; the cluster may hold more");
     }
     if (cli->json) {
         struct json j = json_begin(&cli->out, '{');
         json_str(&j, "gtid_executed", set);
+        json_bool(&j, "confirmed", !is_local);
         json_end(&j, '}');
     } else {
         out_text(&cli->out, "", set, "\n");
@@ -69,7 +89,7 @@ int cli_compare_gtids(struct cli *cli, const char *set)
     if (!given) {
         return OUTCOME_USAGE;
     }
-    int rv = cli_read_status(cli, STATUS_gtid_executed, &r, &text);
+    int rv = gtids_read_confirmed(cli, &r, &text);
     if (rv) {
         return rv;
     }

@@ -7,9 +7,7 @@
 
 /* ---- sql_nodes.c: the addresses at which replicas reach the nodes ---- */
 
-/* "": unknown, or the node does not listen on the network. */
-const char *nodes_address(const struct control *control, const struct cluster_member_info *m);
-/* The same for this node. */
+/* "": this node does not listen on the network. For the others, see serve_address_of. */
 void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE]);
 /* A word that changes when the member is replaced or moves, and so needs a new entry in a proxy. */
 struct node_key {

@@ -3,6 +3,7 @@
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
 #include "node/monitor/quorum.h"
+#include "node/serve/serve.h"
 
 /* clang-format off */
 #define MSG_MEMBERS_NEED_SECRET \
@@ -58,7 +59,7 @@ static void put_member(struct table *table, const struct control *control,
     }
     table_text(table, goals[m->goal]);
     table_text(table, m->site[0] ? m->site : nullptr);
-    const char *client_address = nodes_address(control, m);
+    const char *client_address = serve_address_of(control->cluster, m);
     table_text(table, client_address[0] ? client_address : nullptr);
     bool fetches = m->up && m->to_fetch;
     table_number_if(table, fetches, m->to_fetch - m->fetched);

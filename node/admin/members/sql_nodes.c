@@ -7,19 +7,12 @@
 #include "node/admin/members/handlers.h"
 #include "node/admin/members/members.h"
 #include "node/monitor/quorum.h"
+#include "node/serve/serve.h"
 #include "protocol/admin/ports.h"
 #include "raft/state/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
-const char *nodes_address(const struct control *control, const struct cluster_member_info *m)
-{
-    const struct record *found =
-        records_find(&cluster_state(control->cluster)->records,
-                     &(struct record){.kind = RECORD_NODE, .node.id = m->id});
-    return m->reported ? m->serves_at : found ? found->node.address : "";
-}
 
 void nodes_own_address(const struct control *control, char address[MEMBER_ADDRESS_SIZE])
 {
@@ -79,7 +72,7 @@ static void put_former_nodes(const struct control *control, const struct cluster
         for (int which = 0; records->all[at].kind == RECORD_NODE && which < 2; which++) {
             const char *address = which ? node->former : node->address;
             size_t i = 0;
-            while (i < n && strcmp(nodes_address(control, &infos[i]), address) != 0) {
+            while (i < n && strcmp(serve_address_of(control->cluster, &infos[i]), address) != 0) {
                 i++;
             }
             if (address[0] && i == n) {
@@ -100,8 +93,9 @@ static struct table *list_nodes(const struct control *control)
         bool hangs = quorum_disk_hangs(m);
         bool serves = m->up && m->reported && !hangs && !m->to_fetch && m->goal != MEMBER_GONE &&
                       (m->role == CLUSTER_VOTER || m->role == CLUSTER_STANDBY);
-        TABLE_ROW(table, m->id, nodes_address(control, m), MEMBER_STATUS_NAMES[nodes_status(m)],
-                  m->self ? "yes" : "no", serves ? "yes" : "no", m->applied, hangs ? "yes" : "no");
+        TABLE_ROW(table, m->id, serve_address_of(control->cluster, m),
+                  MEMBER_STATUS_NAMES[nodes_status(m)], m->self ? "yes" : "no",
+                  serves ? "yes" : "no", m->applied, hangs ? "yes" : "no");
     }
     put_former_nodes(control, infos, n, table);
     return table;

@@ -6,7 +6,8 @@ import uuid
 
 import pytest
 
-from harness import BOTH, MYSQL, MARIADB_11, Topology, Uploads, flavours, printed_file, wait_until
+from clients.test_mysqlbinlog import check_copies, copy_endlessly
+from harness import BOTH, MYSQL, MARIADB_11, Topology, Uploads, flavours, holds_for, limit, printed_file, wait_until
 from harness.network import LOOPBACK
 from harness.programs import E2E, need_maven
 
@@ -193,6 +194,43 @@ def test_debezium_returns_soon_after_an_orderly_restart_of_its_node(world):
     topology.cluster[1].start()
     inventory.wait_commits()
     debezium.wait_journal(inventory.journal(), 30)
+
+
+@pytest.mark.parametrize("seconds", [30, pytest.param(660, marks=pytest.mark.soak)])
+@flavours(full=BOTH)
+@pytest.mark.timeout(1500)
+def test_readers_and_replicas_outlast_the_loss_of_the_majority(world, seconds):
+    """A replica of MySQL 8.4 gives up after ten attempts, which by default take ten minutes."""
+    topology = Topology(world, config=ZONE).prepare()
+    cluster, source = topology.cluster, topology.source
+    node, replicas = cluster[1], [topology.heir, topology.third]
+    cluster.add_user("repl")
+    for replica, pause in zip(replicas, (1, 60)):
+        replica.replicate_from(node)
+        replica.sql(
+            f"STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_CONNECT_RETRY = {pause}"
+            + ", SOURCE_RETRY_COUNT = 10" * (not replica.is_mariadb)
+            + "; START REPLICA"
+        )
+    debezium, inventory = Debezium(world), Inventory(topology, rows=10).start()
+    debezium.start(node).wait_streaming(inventory)
+    copier = copy_endlessly(world, source, node, "copy", source.binlogs()[0].name)
+    wait_until(lambda: list((world.dir / "copy").iterdir()))
+    inventory.stop()
+
+    cluster[2].kill()
+    cluster[3].kill()
+    for replica in replicas:
+        wait_until(lambda: not replica.replicates(), limit(15))
+    holds_for(lambda: all(replica.replica_status()["Replica_IO_Running"] != "No" for replica in replicas), seconds)
+    cluster[2].start()
+
+    source.sql("UPDATE inventory.customers SET id = id + 1000000 WHERE id < 5")
+    debezium.copy.wait_equal(inventory.tables())
+    assert debezium.copy.journal() == inventory.journal()
+    wait_until(lambda: copier.running and check_copies(source, world.dir / "copy"))
+    for replica in replicas:
+        replica.catch_up(source)
 
 
 @flavours(soak=BOTH)

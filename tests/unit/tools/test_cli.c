@@ -462,8 +462,9 @@ static void settings_are_set(void)
 
 static void gtids_are_compared(void)
 {
-    START(node, {"SHOW STATUS LIKE 'Holdfast_gtid_executed'",
-                 "Variable_name\tValue\nHoldfast_gtid_executed\t" UUID ":1-9"});
+    START(node, {"SHOW VARIABLES WHERE", "OK"},
+          {"SHOW STATUS LIKE 'Holdfast_gtid_executed'",
+           "Variable_name\tValue\nHoldfast_gtid_executed\t" UUID ":1-9"});
     struct ran r = cli_run("", "-S", node.socket, "check", "--gtids", UUID ":5-12", nullptr);
     UNIT_TRUE(cli_has(&r.out, "only in the cluster: " UUID ":1-4\n"));
     EXPECT(r, 0, "only in the set:     " UUID ":10-12\n", "");
@@ -729,7 +730,8 @@ static void lists_show_what_comes(void)
     START(node,
           {"SHOW ALL BINARY LOGS",
            "Log_name\tFile_size#\nmysql-bin.000001\t157\nmysql-bin.000002\t4711"},
-          {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"}, {"SHOW STATUS", STATUS_ROWS});
+          {"SHOW USERS", "User\tRoles\nu\x1b[31m\t\\N"}, {"SHOW VARIABLES WHERE", "OK"},
+          {"SHOW STATUS", STATUS_ROWS});
     struct ran r = cli_run("", "-S", node.socket, "log", "list", nullptr);
     EXPECT(r, 0,
            "LOG NAME          FILE SIZE\n"
