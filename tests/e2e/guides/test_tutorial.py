@@ -88,9 +88,10 @@ def test_the_tutorial_can_be_followed_on_one_machine(world):
     *commands, status = printed("tutorial.md", "### Kill the source")
     shell.follow(commands)
     wait_until(lambda: "writes: down" in shell.follow([status]))
-    commands = printed("tutorial.md", "### Fail over")
-    assert orders(shell.follow(commands[:-3])) == ["new", "paid"]
-    shell.follow(commands[-3:])
+    commands = printed("tutorial.md", "### Fetch the missing commit")
+    assert orders(shell.follow(commands[:2])) == ["new"]
+    assert orders(shell.follow(commands[2:])) == ["new", "paid"]
+    shell.follow(printed("tutorial.md", "### Fail over"))
 
     *commands, status = printed("tutorial.md", "### Install the gates")
     shell.follow(commands)
