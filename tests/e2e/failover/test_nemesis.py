@@ -1,17 +1,20 @@
 """Random faults of servers, nodes and the network, while clients write and read on every server.
 
 A round has one to three faults that overlap. Then all of them end, and the cluster has to heal: automatically in
-managed mode, and in protected mode with an operator who does what status says (harness/operator.py). In managed mode
-some faults last, and commits must resume in the promised time.
+managed mode, and in protected mode with an operator who does what status says (harness/operator.py), but only if the
+source was lost. In managed mode some faults last, and commits must resume in the promised time.
 HOLDFAST_SEED repeats the choice of faults, but not their timing. HOLDFAST_MINUTES is the length of each long run.
 HOLDFAST_CUTS is the number of machines that lose power in test_power_cuts, for each flavour.
 """
 
+import bisect
 import contextlib
 import itertools
+import json
 import os
 import random
 import signal
+import subprocess
 import threading
 import time
 from datetime import datetime
@@ -20,12 +23,14 @@ import pytest
 
 from harness import (
     BOTH,
+    DEFAULT_LIMITS,
     DEFAULT_RECOVERY,
     MARIADB,
     MARIADB_11,
     MYSQL,
     PASSWORD,
     Attended,
+    Crowd,
     Haproxy,
     Power,
     SqlError,
@@ -44,6 +49,8 @@ pytestmark = pytest.mark.background
 MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
 PROMISE = 30  # seconds without a commit
+NOTICED = 10  # seconds without a commit, after which status must not say that all is well
+RATE = 30  # requests a second, each on a new connection; they fill a source within five seconds
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
 
 
@@ -54,8 +61,9 @@ class Faults:
         self.topology, self.world, self.power, self.network = topology, topology.world, power, power.network
         self.nodes, self.servers = list(topology.cluster), topology.servers
         self.busy = set()  # the processes that a fault is working on
-        self.partitions = 0
+        self.partitions, self.muted = 0, set()
         self.killed = {}  # the time of each server's first SIGKILL in this round
+        self.lost = set()  # the servers that have been down, frozen or cut off from a majority in this round
 
     # ---- victims; the cluster may be unable to answer
 
@@ -89,6 +97,7 @@ class Faults:
         """Leaves out a fault whose victim has another one."""
         if victim not in self.busy:
             self.busy.add(victim)
+            self.lost.update({victim} & set(self.servers))
             yield from steps
             self.busy.remove(victim)
 
@@ -100,6 +109,7 @@ class Faults:
             yield seconds
             victim.start(wait=False)
         elif victim.process.running:
+            self.lost.add(victim)
             self.killed.setdefault(victim, now())
             self.topology.switch_off(victim)
             yield seconds
@@ -126,6 +136,7 @@ class Faults:
         """Cuts the power of several machines at once. Each returns after its wait, counted from the one before."""
         victims = [victim for victim in waits if victim not in self.busy]
         self.busy.update(victims)
+        self.lost.update(set(victims) & set(self.servers))
         for victim in victims:
             self.killed.setdefault(victim, now())
         self.power.cut(*victims)
@@ -141,9 +152,14 @@ class Faults:
         self.partitions += 1
         for sender, receiver in pairs:
             self.network.mute(sender, receiver)
+            self.muted.update([(sender, receiver), (receiver, sender)])
+        self.lost.update(
+            server for server in self.servers if sum((server, node) in self.muted for node in self.nodes) >= 2
+        )
         yield seconds
         self.partitions -= 1
         if not self.partitions:
+            self.muted.clear()
             self.network.heal()
 
     def cut(self, seconds, one, others):
@@ -194,6 +210,23 @@ class Faults:
         site = [self.source(), self.any_node(dice)]
         pairs = list(itertools.product(site, [other for other in self.nodes + self.servers if other not in site]))
         yield from self.partition(self.seconds(dice), *pairs, *(pair[::-1] for pair in pairs))
+
+    def majority_is_away(self, dice):
+        """For up to a minute, so that the waiting commits use up the source's connections."""
+        victims = [node for node in dice.sample(self.nodes, dice.randint(2, 3)) if node not in self.busy]
+        seconds, how = dice.uniform(1, dice.choice([10, 60])), dice.choice(["crash", "freeze", "cut", "power"])
+        self.world.note(f"{victims} are away for {seconds:.1f} s: {how}")
+        if how == "power":
+            yield from self.outage({victim: 0 if n else seconds for n, victim in enumerate(victims)})
+            return
+        faults = [self.cut(0, node, self.nodes) if how == "cut" else getattr(self, how)(node, 0) for node in victims]
+        self.busy.update(victims)
+        for fault in faults:
+            next(fault)
+        yield seconds
+        for fault in faults:
+            next(fault, None)
+        self.busy.difference_update(victims)
 
     def while_commits_wait(self, dice, steps):
         """The source is cut off, and `steps` happen to it a moment later."""
@@ -346,6 +379,7 @@ class Faults:
         server_reboots,
         node_crashes,
         node_freezes,
+        majority_is_away,
         server_is_cut_off,
         node_is_cut_off,
         site_is_cut_off,
@@ -361,12 +395,12 @@ class Faults:
     def play_round(self, dice, kinds):
         """Each fault has dice of its own, so that the timing does not change what a seed means."""
         self.world.note("the faults:", ", ".join(kind.__name__ for kind in kinds))
-        self.killed, began = {}, now()
+        self.killed, self.lost, began = {}, set(), now()
         waits = {
             kind(self, random.Random(dice.random())): began + dice.uniform(0, 2 * n) for n, kind in enumerate(kinds)
         }
         while waits:
-            assert now() < began + limit(120), f"these do not end: {[fault.__name__ for fault in waits]}"
+            assert now() < began + limit(180), f"these do not end: {[fault.__name__ for fault in waits]}"
             for fault, wait in list(waits.items()):
                 if wait() if callable(wait) else now() >= wait:
                     wait = next(fault, None)
@@ -443,6 +477,7 @@ class ProtectedFaults(Faults):
 
     def source_stays_frozen(self, dice):
         old = self.source()
+        self.lost.add(old)
         old.pause()
         yield self.is_replaced(old)
         old.resume()
@@ -452,6 +487,16 @@ class ProtectedFaults(Faults):
         source_stays_cut_off,
         source_stays_frozen,
         Faults.all_lose_power_and_the_source_stays_down,
+    ]
+    # These leave the database servers alone, so they never need an operator.
+    NODE_KINDS = [
+        Faults.majority_is_away,
+        Faults.majority_is_away,
+        Faults.node_crashes,
+        Faults.node_freezes,
+        Faults.node_is_cut_off,
+        Faults.node_loses_power,
+        Faults.leader_changes,
     ]
     KINDS = [failover_is_hit_at_a_step] * 3 + [
         kind
@@ -489,6 +534,36 @@ class Clients:
             done.result(30)
 
 
+class StatusWatch:
+    """Asks the nodes in turn for their status, and notes when it says that all is well."""
+
+    def __init__(self, world, nodes):
+        self.world, self.nodes, self.well = world, list(nodes), []
+        world.supervise(self.watch)
+
+    def watch(self):
+        for node in itertools.cycle(self.nodes):
+            if self.world.closing.wait(0.5):
+                return
+            began = now()
+            with contextlib.suppress(subprocess.TimeoutExpired, ValueError, KeyError, TypeError):
+                answer = self.world.run(*node.command("--format", "json", "status"), check=False, quiet=True, timeout=5)
+                status = json.loads(answer.out)
+                if status["writes"]["state"] == "yes" or status["problems"] == []:
+                    self.well.append((began, now(), node))
+
+    def check(self):
+        """Call it after clients have committed again."""
+        well, self.well = self.well, []
+        ends = [commit.ended for commit in self.world.ledger.commits(well[0][0] - 300)] if well else []
+        for began, ended, node in well:
+            earlier = bisect.bisect(ends, ended)
+            down = began - ends[earlier - 1] if earlier else 0
+            assert down < limit(NOTICED), (
+                f"{node} reported no problem {now() - began:.0f} s ago, {down:.1f} s into an outage"
+            )
+
+
 class Nemesis:
     def __init__(self, world, mixed=False, file_system="ext4", has_proxy=False):
         """`mixed`: clients also write to a MyISAM table, and run DDL. Then a server may need a rebuild.
@@ -498,7 +573,7 @@ class Nemesis:
         self.world, self.mixed, self.power = world, mixed, Power(world, file_system)
         self.network = self.power.network
         self.topology = Unattended(
-            world, network=self.network, options=DEFAULT_RECOVERY, http="tls" if has_proxy else True
+            world, network=self.network, options=DEFAULT_RECOVERY + DEFAULT_LIMITS, http="tls" if has_proxy else True
         )
         self.topology.set("failover_pause=0")  # flap protection is outside the promise
         self.power.sync()
@@ -508,6 +583,7 @@ class Nemesis:
         self.read = {}  # the id of each row that a client has read, and where
         self.backup, self.rebuilds = None, 0
         self.proxy = has_proxy and Haproxy(world, self.topology, self.network.place())
+        self.status = StatusWatch(world, self.topology.cluster)
         self.judged = 0  # the number of operations that Porcupine has checked
 
     def start_clients(self):
@@ -585,7 +661,7 @@ class Nemesis:
         self.rounds += 1
         self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
         wait_barrier(topology.cluster)
-        clients = self.start_clients()
+        clients, crowd = self.start_clients(), Crowd(self.world, *topology.servers, rate=RATE)
         register = self.proxy and Register(self.world, topology.source, self.proxy.writers)
         self.faults.play_round(dice, dice.choices(kinds, k=dice.randint(1, most)))
         healed = now()
@@ -594,7 +670,9 @@ class Nemesis:
         refused = topology.wait_whole(may_refuse=self.mixed)
         self.world.note(f"all is healed after {now() - healed:.1f} s; refused: {refused}")
         topology.wait_writes()
+        self.status.check()
         clients.stop()
+        crowd.stop()
         for load in topology.loads:
             load.stop()
         if register:
@@ -627,12 +705,13 @@ class ProtectedNemesis:
     def __init__(self, world, account):
         self.world, self.power = world, Power(world)
         # Without the account, nobody repairs a torn relay log, so the servers have the option that the guide advises.
-        options = DEFAULT_RECOVERY if account else ["--relay-log-recovery=1"]
+        options = DEFAULT_LIMITS + (DEFAULT_RECOVERY if account else ["--relay-log-recovery=1"])
         self.topology = Attended(world, network=self.power.network, options=options, account=account)
         self.power.sync()
         self.faults = ProtectedFaults(self.topology, self.power)
         self.seed = int(os.environ.get("HOLDFAST_SEED") or random.randrange(10**6))
         self.dice, self.rounds, self.windows, self.failovers = random.Random(self.seed), 0, set(), set()
+        self.has_account, self.status = account, StatusWatch(world, self.topology.cluster)
 
     def excuse_loss_windows(self):
         for alarm in self.topology.cluster.json("alarm", "list"):
@@ -650,11 +729,17 @@ class ProtectedNemesis:
         self.world.note(f"==== round {self.rounds} of HOLDFAST_SEED={self.seed}")
         for n in range(len(topology.servers)):
             topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
-        rebuilds = topology.operator.counts["replica add", True]
+        crowd, source = Crowd(self.world, *topology.servers, rate=RATE), self.faults.source()
+        rebuilds, commands = topology.operator.counts["replica add", True], topology.operator.counts.copy()
         self.faults.play_round(self.dice, kinds)
         topology.wait_whole()
         topology.wait_writes()
         topology.wait_whole()  # the first answer may have been older than the last fault
+        self.status.check()
+        crowd.stop()
+        commands = topology.operator.counts - commands
+        if source not in self.faults.lost and (self.has_account or not self.faults.lost):
+            assert not commands, f"the source was not lost, but the operator had to run {commands}"
         if topology.operator.counts["replica add", True] > rebuilds:
             self.power.sync()  # see "Replica repair" in docs/limits.md
         self.excuse_loss_windows()
@@ -668,9 +753,8 @@ class ProtectedNemesis:
         dice, began, operator = self.dice, now(), self.topology.operator
         lasting = itertools.cycle(dice.sample(ProtectedFaults.LASTING_KINDS, len(ProtectedFaults.LASTING_KINDS)))
         while now() < began + seconds:
-            self.play_round(
-                dice.choices(ProtectedFaults.KINDS, k=dice.randint(1, 3)) if self.rounds % 3 else [next(lasting)]
-            )
+            kinds = ProtectedFaults.NODE_KINDS if self.rounds % 4 == 2 else ProtectedFaults.KINDS
+            self.play_round(dice.choices(kinds, k=dice.randint(1, 3)) if self.rounds % 4 else [next(lasting)])
         print(
             f"HOLDFAST_SEED={self.seed}: {self.world.flavour}, {self.rounds} rounds, {self.power.cuts} power cuts, "
             f"{len(self.failovers)} failovers, {len(self.world.ledger.commits())} commits, {len(self.windows)} loss "
@@ -734,7 +818,7 @@ def test_porcupine_rejects_a_read_of_a_replaced_value(world):
 
 @pytest.mark.timeout(MINUTES * 60 + 900)
 @pytest.mark.parametrize(
-    "account", [pytest.param(False, id="plain"), pytest.param(True, id="account", marks=pytest.mark.soak)]
+    "account", [pytest.param(True, id="account"), pytest.param(False, id="plain", marks=pytest.mark.soak)]
 )
 @flavours(full=BOTH)
 def test_random_faults_in_protected_mode(world, account):
