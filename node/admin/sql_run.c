@@ -367,11 +367,9 @@ void sql_wait_stop(struct control *control)
 
 static void node_is_current(void *arg, int status)
 {
-    /* Each takes a second. Together they outlast an election, but not the timeout of a command. */
-    constexpr unsigned READS_MAX = 4;
     struct sql_request *request = arg;
-    if (status && request->needs_current && ++request->failed_reads < READS_MAX &&
-        status != E_CANCELED && !request->control->closing) {
+    if (request->needs_current && !request->control->closing &&
+        staleness_repeats_read(status, &request->failed_reads)) {
         cluster_read(request->control->cluster, node_is_current, request);
         return;
     }

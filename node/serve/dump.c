@@ -26,6 +26,7 @@
 
 #include "node/serve/relay.h"
 #include "protocol/base/check.h"
+#include "protocol/base/mem.h"
 #include "protocol/wire/result.h"
 #include "storage/filelist.h"
 
@@ -95,7 +96,9 @@ static void reached_visible_end(struct dump *d)
     dump_put_skipped(d);
     d->moved = d->moved || !d->caught_up;
     d->caught_up = true;
-    if (d->non_block && !dump_is_over(d)) {
+    if (d->unconfirmed && !dump_is_over(d)) {
+        dump_fail_unconfirmed(d);
+    } else if (d->non_block && !dump_is_over(d)) {
         dump_finish(d);
     }
 }
@@ -555,21 +558,11 @@ void dump_held(struct dump *d, const struct gtid_set *held)
     }
 }
 
-void dump_current(struct dump *d, int status)
+void dump_current(struct dump *d, const char *why_not)
 {
-    struct errmsg em;
-    /* Send no error packet: it would make the client conclude that the requested position does
-     * not exist. */
-    if (status) {
-        (void)err_set(&em, status,
-                      status == E_BUSY
-                          ? "timed out: this node has not caught up with the cluster"
-                          : "timed out: this node cannot reach a majority of the cluster");
-        dump_drop(d, status, &em);
-    } else {
-        dump_enter(d, DUMP_OPENING);
-        dump_send_events(d);
-    }
+    d->unconfirmed = why_not ? mem_str(why_not) : nullptr;
+    dump_enter(d, DUMP_OPENING);
+    dump_send_events(d);
 }
 
 void dump_judged(struct dump *d, enum serve_verdict verdict, const struct gtid_set *gtids)

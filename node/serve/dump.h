@@ -30,8 +30,8 @@ void dump_stop(struct dump *dump, enum session_end_reason why);
 /* The answer to NOTE_DUMP_ASKS: the GTIDs that this node holds now; NULL: none. */
 void dump_held(struct dump *dump, const struct gtid_set *held);
 /* The answer to NOTE_DUMP_WAITS: this node has everything that was committed when the dump asked.
- * `status` is not 0 if that took too long. */
-void dump_current(struct dump *dump, int status);
+ * Otherwise the dump sends what the node has, and then fails with the text `why_not`. */
+void dump_current(struct dump *dump, const char *why_not);
 /* The answer to NOTE_DUMP_AHEAD: the verdict on the replica's transactions. `gtids`: with
  * SERVE_ERRANT, those that no other server has. The dump may be over afterwards. */
 void dump_judged(struct dump *dump, enum serve_verdict verdict, const struct gtid_set *gtids);

@@ -211,6 +211,12 @@ void dump_fail_era(struct dump *d, uint64_t next, const char *file)
         (unsigned long long)next, file);
 }
 
+void dump_fail_unconfirmed(struct dump *d)
+{
+    put_dump_error(d, ERROR_no_majority, PLACE_NONE, d->unconfirmed);
+    session_send_and_end(d->session);
+}
+
 void dump_fail_limit(struct dump *d)
 {
     fail_with_text(

@@ -68,6 +68,8 @@ struct dump {
     struct duration period; /* heartbeat interval; 0: no heartbeats */
     unsigned capability;    /* @mariadb_slave_capability; 0: not set, as with MySQL's replicas */
     bool non_block; /* the dump ends when everything was sent, instead of waiting for new events */
+    char
+        *unconfirmed; /* why that end may not be the cluster's; NULL: a majority has confirmed it */
     bool semi_sync;
     bool heartbeat_v2;
     bool skip_tagged;
@@ -297,6 +299,7 @@ enum dump_error {
 };
 
 void dump_fail(struct dump *d, enum dump_error error);
+void dump_fail_unconfirmed(struct dump *d);
 void dump_fail_limit(struct dump *d);
 void dump_fail_unmarked(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);

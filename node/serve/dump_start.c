@@ -161,6 +161,10 @@ static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
         wait_for_place(d, em);
         return;
     }
+    if (d->unconfirmed) { /* another node may have that place */
+        dump_fail_unconfirmed(d);
+        return;
+    }
     switch (rv) {
     case ITERATOR_NOT_YET: dump_finish(d); break;
     case ITERATOR_UNKNOWN_FILE: dump_fail(d, DUMP_ERROR_UNKNOWN_FILE); break;
@@ -346,6 +350,7 @@ void dump_free(struct dump *d)
         gtid_set_free(d->until_all);
         mem_free(d->until);
         mem_free(d->search_tables);
+        mem_free(d->unconfirmed);
         filter_free(d->filter);
         buf_free(&d->scratch);
         mem_free(d);

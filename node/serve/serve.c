@@ -441,19 +441,25 @@ struct current_wait {
     /* holds a reference, because struct serve may be freed before the answer comes */
     struct serve_anchor *anchor;
     uint32_t connection_id;
+    unsigned failed_reads;
 };
 
 static void tell_current(const struct serve *serve, uint32_t connection_id, int status)
 {
-    order_worker(serve,
-                 ORDER(.kind = ORDER_CURRENT, .connection_id = connection_id, .how = status));
+    char *why = status ? staleness_explain(serve->host.cluster, status) : nullptr;
+    order_worker(serve, ORDER(.kind = ORDER_CURRENT, .connection_id = connection_id, .text = why));
 }
 
 static void dump_is_current(void *arg, int status)
 {
     struct current_wait *wait = arg;
-    if (wait->anchor->serve) {
-        tell_current(wait->anchor->serve, wait->connection_id, status);
+    struct serve *serve = wait->anchor->serve;
+    if (serve && staleness_repeats_read(status, &wait->failed_reads)) {
+        cluster_read(serve->host.cluster, dump_is_current, wait);
+        return;
+    }
+    if (serve) {
+        tell_current(serve, wait->connection_id, status);
     }
     serve_anchor_unref(wait->anchor);
     mem_free(wait);

@@ -28,6 +28,13 @@ struct staleness {
     unsigned failed_reads; /* in a row, up to FAILED_READS_MAX */
 };
 
+bool staleness_repeats_read(int status, unsigned *failed_reads)
+{
+    /* Together they outlast an election, but not the timeout of a command. */
+    constexpr unsigned READS_MAX = 4;
+    return status && status != E_CANCELED && ++*failed_reads < READS_MAX;
+}
+
 char *staleness_explain(const struct cluster *cluster, int status)
 {
     struct cluster_member_info infos[CLUSTER_MEMBERS_MAX];

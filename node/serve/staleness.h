@@ -17,6 +17,9 @@ struct staleness *staleness_new(struct env *loop, struct cluster *cluster,
                                 void (*changed)(void *arg, const char *why), void *arg);
 void staleness_free(struct staleness *staleness); /* NULL is fine */
 
+/* For a client's question, whose cluster_read has ended with `status`. Counts a failure, and says
+ * whether to read again. */
+bool staleness_repeats_read(int status, unsigned *failed_reads);
 /* Explains why a cluster_read has failed with `status`, and names the nodes to ask instead. The
  * caller frees the text. */
 char *staleness_explain(const struct cluster *cluster, int status);

@@ -153,7 +153,7 @@ static void run_order(struct env_msg *msg)
     case ORDER_VIEW: apply_view(w, o->view); break;
     case ORDER_STALE:
         mem_free(w->stale);
-        w->stale = o->text;
+        w->stale = o->text ? mem_str(o->text) : nullptr;
         worker_store_changed(&w->sub);
         break;
     case ORDER_END_SESSION:
@@ -184,7 +184,7 @@ static void run_order(struct env_msg *msg)
         break;
     case ORDER_CURRENT:
         if (dump) {
-            dump_current(dump, o->how);
+            dump_current(dump, o->text);
         }
         break;
     case ORDER_ASSIGNMENT:
@@ -194,6 +194,7 @@ static void run_order(struct env_msg *msg)
         break;
     case ORDER_CLOSE: begin_closing(w); break;
     }
+    mem_free(o->text);
     mem_free(o->assignment);
     gtid_set_free(o->gtids);
     mem_free(o);

@@ -96,7 +96,7 @@ enum order_kind {
     ORDER_STALE,       /* `text`: the new value of worker.stale */
     ORDER_END_SESSION, /* end the session, for the reason in `why` */
     ORDER_ANSWER,      /* `reply` to a statement that ran on the loop */
-    ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `how` is 0 or an error */
+    ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `text`: NULL, or why it is not */
     ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `gtids` */
     ORDER_JUDGE,       /* the answer to NOTE_DUMP_AHEAD: `verdict`; for SERVE_ERRANT also `gtids` */
     ORDER_ASSIGNMENT,  /* `assignment`, for the session's relay; `gtids` is the set in it */

@@ -168,10 +168,14 @@ def test_each_node_has_a_commit_as_soon_as_it_has_returned_or_says_that_it_canno
     leader = cluster.leader()
     for node in cluster.followers():
         node.kill()
-    for statement in (status, "SHOW BINLOG EVENTS LIMIT 1"):
-        assert "no majority of the cluster answered" in str(leader.sql(f"{statement}; SHOW WARNINGS"))
-    reader = read_events(leader, end, check=False)
-    assert reader.status and "1236" not in reader.err  # after that error, a reader would give up its position
+    with pytest.raises(SqlError, match="Try node"):
+        leader.sql(status)
+    assert "no majority of the cluster answered" in str(leader.sql("SHOW BINLOG EVENTS LIMIT 1; SHOW WARNINGS"))
+    for position in (start, end, end + 1000):
+        reader = read_events(leader, position, check=False)
+        assert reader.status and "Try node" in reader.err
+        assert "1236" not in reader.err  # after that error, a reader would give up its position
+        assert (f"end_log_pos {end}" in reader.out) == (position == start)  # it may be the last copy
 
 
 @pytest.mark.full
