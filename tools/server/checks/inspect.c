@@ -953,10 +953,13 @@ static void put_administrators(const struct server *s, bool bypasses_offline, st
         "EXISTS (SELECT 1 FROM admitted d WHERE d.User = 'PUBLIC' OR d.User = w.User AND d.Host = w.Host))");
 }
 
+#define IS_LOCAL_ACCOUNT "BINARY Host IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname))"
+
 /* Reports those of the accounts that the query `accounts` selects which may be an application's.
- * Accounts that can log in only on the server's own machine are taken for an operator's. */
+ * `is_operators` is a condition that tells the others, beyond the setting `administrators`. */
 static void find_application_accounts(struct question *q, const char *accounts,
-                                      enum finding_code code, const char *privilege)
+                                      const char *is_operators, enum finding_code code,
+                                      const char *privilege)
 {
     struct run *r = q->r;
     LOCAL_BUF(sql, RUN_TEXT_MAX);
@@ -972,10 +975,8 @@ static void find_application_accounts(struct question *q, const char *accounts,
                 ") a WHERE INSTR(REPLACE(User, '" OWN_REPLICATION_PREFIX "', '" OWN_FAILOVER_PREFIX
                 "'), ",
                 ours);
-    sql_literal(
-        &sql,
-        ") <> 1 AND BINARY Host NOT IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname)) AND NOT FIND_IN_SET(BINARY User, REPLACE(",
-        allowed);
+    buf_printf(&sql, ") <> 1 AND NOT (%s)", is_operators);
+    sql_literal(&sql, " AND NOT FIND_IN_SET(BINARY User, REPLACE(", allowed);
     const char *names = server_value(r, q->s, "%s, ' ', ''))", buf_cstr(&sql));
     if (names[0]) {
         LOCAL_STR(some) = mem_printf("%.*s%s", NAMED_MAX, names,
@@ -989,13 +990,18 @@ static void ask_administrators(struct question *q)
     LOCAL_BUF(accounts, RUN_TEXT_MAX);
     if (!q->s->dialect.has_super_read_only) {
         put_administrators(q->s, true, &accounts);
-        find_application_accounts(q, buf_cstr(&accounts), FOUND_administrators,
+        find_application_accounts(q, buf_cstr(&accounts), IS_LOCAL_ACCOUNT, FOUND_administrators,
                                   q->s->dialect.read_only_privilege);
     }
 }
 
+/* A job on the server's own machine can take that connection, too. Only the accounts that come with
+ * the server or the gate are left out. */
 static void ask_reserved_connection(struct question *q)
 {
+    static const char IS_BUILT_IN[] = IS_LOCAL_ACCOUNT
+        " AND User IN ('root', 'mysql', 'mysql.session', 'debian-sys-maint', '" GATE_LOCAL_USER
+        "')";
     const struct dialect *d = &q->s->dialect;
     LOCAL_BUF(accounts, RUN_TEXT_MAX);
     if (d->has_admin_privileges) {
@@ -1011,7 +1017,7 @@ static void ask_reserved_connection(struct question *q)
     }
     LOCAL_STR(privileges) = mem_printf(
         "%s%s", strcmp(d->reserve_privilege, "SUPER") ? "SUPER and " : "", d->reserve_privilege);
-    find_application_accounts(q, buf_cstr(&accounts), FOUND_uses_reserve, privileges);
+    find_application_accounts(q, buf_cstr(&accounts), IS_BUILT_IN, FOUND_uses_reserve, privileges);
 }
 
 /* The server checks read_only against the privileges of a routine's definer, not of its caller. */
