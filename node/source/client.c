@@ -18,6 +18,7 @@
 #include "protocol/wire/wire.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* LOGIN_TIME: the limit for connect and login. ANSWER_MAX: bytes of one answer. */
@@ -59,6 +60,7 @@ struct client {
     bool tried; /* see client_has_tried */
     bool connected;
     bool avoids_reserve;
+    uint64_t connections_max; /* the server's; 0: not known yet */
     int stream_error;
     struct instant heard_at;
 };
@@ -243,22 +245,32 @@ static void client_logged_in(struct client *c)
     env_timer_stop(&c->timer);
     c->phase = CLIENT_IDLE;
     if (c->avoids_reserve && !strstr(client_server(c)->version, "-holdfast")) {
-        client_query(c, "SHOW GLOBAL STATUS WHERE " RESERVE_IS_USED,
-                     time_add(LOGIN_TIME, c->extra_login), nullptr);
+        client_query(c, CONNECTIONS_MAX_QUERY, time_add(LOGIN_TIME, c->extra_login), nullptr);
     } else {
         c->handler->ready(c->owner);
     }
 }
 
-static void client_reserve_checked(struct client *c, bool is_in_reserve)
+uint64_t client_connections_in(const struct result *r)
 {
-    if (!is_in_reserve) {
+    const char *text = r->nrows ? result_value(r, 0, r->ncols - 1, nullptr) : nullptr;
+    return text ? strtoull(text, nullptr, 10) : 0;
+}
+
+/* Takes the answer to CONNECTIONS_MAX_QUERY, and then that to CONNECTIONS_QUERY. */
+static void client_check_reserve(struct client *c, uint64_t connections)
+{
+    if (!c->connections_max && connections) {
+        c->connections_max = connections;
+        client_query(c, CONNECTIONS_QUERY, time_add(LOGIN_TIME, c->extra_login), nullptr);
+    } else if (connections <= c->connections_max) {
         c->handler->ready(c->owner);
-        return;
+    } else {
+        client_say_goodbye(c);
+        client_fail(
+            c, ER_CON_COUNT,
+            "Too many connections: the server has only its reserve for administrators left");
     }
-    client_say_goodbye(c);
-    client_fail(c, ER_CON_COUNT,
-                "Too many connections: the server has only its reserve for administrators left");
 }
 
 static void client_login_packet(struct client *c, const struct packet *p)
@@ -298,7 +310,7 @@ static void client_answer_packet(struct client *c, const struct packet *p)
     if (c->answer) {
         c->answer(c->owner, rv < 0 ? rv : 0, &c->result);
     } else {
-        client_reserve_checked(c, rv >= 0 && c->result.nrows);
+        client_check_reserve(c, rv < 0 ? 0 : client_connections_in(&c->result));
     }
 }
 

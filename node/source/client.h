@@ -22,8 +22,10 @@
 #include "protocol/wire/result.h"
 #include "raft/state/entry.h"
 
-/* A condition for SHOW GLOBAL STATUS, which selects a row if the reserve is in use. */
-#define RESERVE_IS_USED "Variable_name = 'Threads_connected' AND Value > @@GLOBAL.max_connections"
+/* The reserve is in use if the second answer is greater than the first. With WHERE instead of LIKE,
+ * MariaDB would compute all counters, and some of them wait for a waiting CREATE USER. */
+#define CONNECTIONS_MAX_QUERY "SELECT @@GLOBAL.max_connections"
+#define CONNECTIONS_QUERY "SHOW GLOBAL STATUS LIKE 'Threads_connected'"
 
 struct client;
 struct cluster;
@@ -62,6 +64,8 @@ void client_free(struct client **client);
 /* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
 
+/* The number in the answer to one of those two queries; 0: there is none. */
+uint64_t client_connections_in(const struct result *answer);
 /* Lets the client stay in the server's reserve. Call it right after client_open. */
 void client_allow_reserve(struct client *client);
 /* Once the server has greeted, the login may take so much longer than usual. */

@@ -49,7 +49,8 @@ enum source_fact {
     BINLOG_ENGINE,
     BASE_NAME,
     CURRENT_FILE,
-    LAST_CONNECTION,
+    CONNECTIONS_MAX,
+    CONNECTIONS,
     BINARY_LOGS,
     SEMI_SYNC,
     START_FILE,
@@ -124,12 +125,8 @@ static bool must_short_dump_before(const struct source *s)
 }
 
 /* A statement that we give up keeps its connection until the commits have their ACK. If that is the
- * reserve of a source with semi-sync, there would be no next connection, and so no ACK. */
-#define LAST_CONNECTION_QUERY \
-    "SHOW GLOBAL STATUS WHERE " RESERVE_IS_USED \
-    " OR Variable_name IN ('Rpl_semi_sync_source_status', 'Rpl_semi_sync_master_status') AND Value = 'ON'"
-
-static bool must_ask_last_connection(const struct source *s)
+ * source's reserve, there would be no next connection, and so no ACK. */
+static bool must_ask_connections(const struct source *s)
 {
     return may_be_far_behind(s) && !s->peer.node_era && !must_short_dump_before(s);
 }
@@ -419,7 +416,11 @@ static void take_fact(struct source *s, enum source_fact fact)
     case BINLOG_ENGINE: peer->binlog_in_engine = value[0] != '\0'; break;
     case BASE_NAME: take_base_name(s, value); break;
     case CURRENT_FILE: take_current_file(s, first_row_value(s, s->result.ncols > 1 ? 1 : 0)); break;
-    case LAST_CONNECTION: s->skip_logs = s->result.nrows > 1; break;
+    case CONNECTIONS_MAX: peer->connections_max = client_connections_in(&s->result); break;
+    case CONNECTIONS:
+        s->skip_logs = peer->connections_max &&
+                       client_connections_in(&s->result) > peer->connections_max;
+        break;
     case BINARY_LOGS: take_binary_logs(s); break;
     case SEMI_SYNC:
         /* Register for semi-sync even while it is off at the source. Then ACKs work as soon as it
@@ -503,8 +504,8 @@ static const struct source_query source_queries[] = {
      ANY_ERROR},
     {FOR_MARIADB, "SHOW STATUS LIKE 'Binlog_snapshot_file'", nullptr, must_ask_current_file,
      CURRENT_FILE, ANY_ERROR},
-    {FOR_BOTH, LAST_CONNECTION_QUERY, nullptr, must_ask_last_connection, LAST_CONNECTION,
-     ANY_ERROR},
+    {FOR_BOTH, CONNECTIONS_MAX_QUERY, nullptr, must_ask_connections, CONNECTIONS_MAX, ANY_ERROR},
+    {FOR_BOTH, CONNECTIONS_QUERY, nullptr, must_ask_connections, CONNECTIONS, ANY_ERROR},
     {FOR_BOTH, "SHOW BINARY LOGS", nullptr, may_be_far_behind, BINARY_LOGS, ANY_ERROR},
     {FOR_MYSQL, "SELECT @@global.rpl_semi_sync_source_enabled", nullptr, is_nearly_caught_up,
      SEMI_SYNC, 1193},
@@ -668,7 +669,7 @@ static bool query_is_optional(const struct source *s)
 {
     enum source_fact fact = source_queries[s->step].fact;
     return fact == CURRENT_FILE ||
-           ((fact == LAST_CONNECTION || fact == BINARY_LOGS) && !must_short_dump_before(s));
+           ((fact == CONNECTIONS || fact == BINARY_LOGS) && !must_short_dump_before(s));
 }
 
 bool source_ask_give_up(struct source *s)

@@ -92,8 +92,9 @@ struct source_peer {
     /* If the source is a node of another Holdfast cluster: the era that it serves to us. 0: the
      * source is a database server, or a node that holds nothing yet. */
     uint64_t node_era;
-    bool node_empty; /* the source is a node of another cluster that holds nothing yet */
-    bool own;        /* the source is a member of this cluster */
+    bool node_empty;          /* the source is a node of another cluster that holds nothing yet */
+    bool own;                 /* the source is a member of this cluster */
+    uint64_t connections_max; /* its max_connections; 0: unknown */
     enum event_checksum checksum;
     bool has_semi_sync;    /* the source supports semi-sync */
     bool semi_sync;        /* we ask for semi-sync: event packets have the semi-sync header */

@@ -240,8 +240,11 @@ static bool query_answer_settings(struct session *s, const char *sql)
             return true;
         }
     }
-    if (strstr(sql, "threads_connected' and")) { /* it is never full */
-        answer_variable(s, "Threads_connected", nullptr);
+    if (strcmp(sql, "select @@global.max_connections") == 0) {
+        return answer_number(s, "@@GLOBAL.max_connections", 151);
+    }
+    if (strstr(sql, "like 'threads_connected'")) {
+        answer_variable(s, "Threads_connected", "1");
         return true;
     }
     if (strstr(sql, "show global status")) {
