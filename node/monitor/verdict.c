@@ -25,7 +25,7 @@
 #define MSG_CHOOSE_WHO_ACKNOWLEDGES \
     "If that replica is to protect the commits, run holdfast source set acknowledge=off. Otherwise move the source's replicas to the nodes"
 #define MSG_FREE_THE_RESERVE \
-    "The leader needs the one connection that the source reserves for administrators. Log out there if you are logged in, and never KILL a waiting commit. "
+    "The leader needs the one connection that the source reserves for administrators. Log out there if you are logged in, end a former leader that is frozen, and never KILL a waiting commit. "
 /* clang-format on */
 
 /* the error number that MySQL's clients use for a failed connect */

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 import time
 
 import pytest
@@ -10,18 +11,24 @@ from harness import (
     ALL,
     BOTH,
     DEFAULT_LIMITS,
+    MARIADB,
     MARIADB_11,
+    PASSWORD,
+    SOURCES,
     Crowd,
+    SqlError,
     Topology,
     Unattended,
     check_times,
     flavours,
     holds_for,
     limit,
+    need_program,
     rounds,
     wait_for,
     wait_until,
 )
+from harness.sql import Session
 
 RESUME = 5  # seconds from the return of a majority to the next commit
 
@@ -87,6 +94,22 @@ def test_the_leader_sends_nothing_that_would_wait_in_the_last_connection(world):
     rotation.result(30)
 
 
+@flavours(full=[MARIADB, MARIADB_11])
+def test_no_node_waits_in_the_last_connection_for_a_change_of_accounts(world):
+    """It blocks some of MariaDB's counters. MySQL would admit nobody."""
+    cluster, source, _ = protect(world)
+    kill(*cluster)
+    change = world.background(source.sql, "CREATE USER bob")
+    wait_until(source.waiting_commits)
+    crowd = Crowd(world, source, rate=50)
+    crowd.wait_full()
+    cluster[1].start()
+    time.sleep(2)
+    start(cluster[2], cluster[3])
+    assert crowd.wait_commit() <= limit(RESUME)
+    change.result(30)
+
+
 @flavours(full=BOTH)
 def test_a_source_that_is_merely_full_is_not_replaced(world):
     """An operator occupies the last connection. Status says so, and commits resume when that session ends."""
@@ -103,6 +126,52 @@ def test_a_source_that_is_merely_full_is_not_replaced(world):
         assert status["writes"]["state"] == "down" and "administrators" in str(status["problems"])
     assert crowd.wait_commit() <= limit(RESUME)
     assert not topology.change_number()
+
+
+@flavours(full=BOTH)
+def test_the_remedy_for_a_privileged_commit_in_the_last_connection(world):
+    cluster, source, _ = protect(world)
+    crowd = Crowd(world, source, rate=50)
+    crowd.wait_commit()
+    kill(*cluster)
+    crowd.wait_full()
+    world.background(wait_until(source.connect).sql, "INSERT INTO hf_load.commits VALUES (-1, 0, '')")
+    cluster.start()
+    wait_until(lambda: "administrators" in str(cluster.json("status")["problems"]))
+    source.kill()
+    source.start()
+    crowd.wait_commit()
+    crowd.stop()
+    world.ledger.check(source)
+
+
+@flavours(full=BOTH)
+def test_the_remedy_for_a_silent_leader_in_the_last_connection(world):
+    """A pool has taken all other connections during an outage, and keeps them."""
+    need_program("ss")
+    topology = Topology(world, network=world.network(), options=DEFAULT_LIMITS)
+    cluster, source = topology.cluster, topology.source
+    kill(*cluster)
+    pool = []
+
+    def is_full():
+        try:
+            while True:
+                pool.append(Session(user="app", password=PASSWORD, unix_socket=str(source.socket)))
+        except SqlError:
+            return len(pool) == 151
+
+    wait_until(is_full)
+    cluster.start()
+    pool[0].sql("INSERT INTO hf_load.commits VALUES (1, 0, '')")
+    leader = cluster.leader()
+    leader.pause()
+    commit = world.background(pool[0].sql, "INSERT INTO hf_load.commits VALUES (2, 0, '')")
+    holds_for(lambda: not commit.done(), 8)
+    [remedy] = re.findall(r"`(ss -K .*?)`", (SOURCES / "docs/emergencies.md").read_text())
+    if not world.run(*source.place.enter, *remedy.replace("ADDRESS", leader.host).split()).out.count("ESTAB"):
+        pytest.skip("this kernel cannot destroy sockets")
+    commit.result(limit(RESUME))
 
 
 @flavours(full=BOTH)
@@ -154,13 +223,15 @@ def test_protect_and_check_say_what_else_could_keep_the_leader_out(world):
     source = world.server("source", options=["--thread-handling=pool-of-threads"] * is_mariadb)
     source.add_admin()
     source.add_user("shop", "ALL ON *.*")
+    source.sql("CREATE USER cron@localhost IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO cron@localhost")
     source.add_user("plain", "SELECT ON *.*")
     protected = cluster.holdfast("source", "protect", source.address, "--db-user", "ops", "--yes").text
     for text in (protected, cluster.holdfast("check", "--db-user", "ops", check=False).text):
-        assert "reserved_connection" in text and "shop@%" in text and "plain@" not in text and "ops@" not in text
+        assert "reserved_connection" in text and "cron@localhost, shop@%." in text
+        assert "plain@" not in text and "ops@" not in text
         assert ("thread_handling" in text) == is_mariadb
     assert ("GRANT or the like" in protected) != is_mariadb
-    cluster.holdfast("setting", "set", "administrators=shop")
+    cluster.holdfast("setting", "set", "administrators=shop,cron")
     assert "reserved_connection" not in cluster.holdfast("check", "--db-user", "ops", check=False).text
 
 
