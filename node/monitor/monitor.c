@@ -156,6 +156,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
     }
     source_may_be_gone(m->source);
     m->retry_at = env_after(m->loop, RETRY_TIME);
+    m->link_at_failure = monitor_link(m).since_wall;
     m->checking = false;
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, m->error);
     monitor_fail_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS, m->error);
@@ -224,10 +225,12 @@ void monitor_next_step(struct monitor *m)
         m->checking = m->has_new_grants = false;
     }
     if (!m->client) {
+        bool may_retry = time_ge(now, m->retry_at) ||
+                         (link.phase == SOURCE_STREAMING &&
+                          !time_eq(m->link_at_failure, link.since_wall));
         if (monitor_has_requests(m, MONITOR_CHECK, REQUEST_ANY) ||
             monitor_has_requests(m, MONITOR_SEMI_SYNC_OFF, REQUEST_WAITS) ||
-            (!link.is_hung &&
-             (m->checking || (time_ge(now, m->retry_at) && commits_may_wait(m, &link))))) {
+            (!link.is_hung && (m->checking || (may_retry && commits_may_wait(m, &link))))) {
             monitor_open_client(m, &link);
         }
         return;

@@ -115,7 +115,9 @@ struct monitor {
     struct client *client;
     /* The address that the client is connected to, and that the counters in `loss` belong to. */
     char address[SOURCE_ADDRESS_SIZE];
-    struct instant retry_at; /* when the connection may be opened again */
+    /* The connection may be opened again at retry_at, or as soon as the link has a new dump. */
+    struct instant retry_at;
+    struct wall_time link_at_failure; /* source_status.since_wall */
     char error[512];
     uint16_t error_code;
 

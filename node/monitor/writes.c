@@ -35,7 +35,7 @@ static const struct symptom_row {
     struct duration onset_time;  /* it is established when it has been seen for this long */
     struct duration linger_time; /* its episode ends when it has been absent for this long */
 } SYMPTOM_ROWS[SYMPTOMS] = {
-    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, SECONDS(3), SECONDS(2)},
+    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, SECONDS(3), SECONDS(3)},
     [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, SECONDS(4), SECONDS(2)},
     [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, SECONDS(3), SECONDS(4)},
     [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, SECONDS(1), SECONDS(30)},
@@ -143,7 +143,8 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
 {
     const struct source_activity *a = &f->source;
     if (!f->is_leader || !f->is_followed || f->is_changing) {
-        *h = (struct writes_history){};
+        bool is_unwatched = f->is_followed && !f->is_changing;
+        *h = (struct writes_history){.returning = is_unwatched ? duration_s(CONFIRMED_TIME) : 0};
         return;
     }
     h->has_outage = time_is_set(f->outage_time) && (h->has_outage || !f->is_routine);
@@ -152,7 +153,13 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
     bool is_blind = !a->probes && !a->sessions.sees_others;
     note_symptom(h, SYMPTOM_SILENT, a->is_silent, nullptr);
-    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only, nullptr);
+    h->returning = a->is_silent ? duration_s(CONFIRMED_TIME) : h->returning - (h->returning != 0);
+    h->confirmed = is_established(h, SYMPTOM_SILENT) ? 0 : h->confirmed;
+    /* If the source comes back read-only, that is no short pause, but the same outage. */
+    uint64_t read_only_for = h->returning ? duration_s(SYMPTOM_ROWS[SYMPTOM_READ_ONLY].onset_time)
+                                          : 1;
+    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only ? read_only_for : 0,
+                 nullptr);
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
     note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, nullptr);

@@ -113,6 +113,7 @@ struct writes_history {
     } episodes[SYMPTOMS];
     enum writes_cause explanation; /* of SYMPTOM_SLOW and SYMPTOM_STALLED */
     bool has_outage;    /* one was reported, so it stays if the link reconnects meanwhile */
+    uint64_t returning; /* for how much longer the source counts as just back from an outage */
     uint64_t prompt;    /* for how long commits have been returning promptly */
     uint64_t confirmed; /* for how much longer the last good sign is valid */
 };

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import time
 
 import pytest
 
@@ -243,6 +244,27 @@ def test_a_read_only_source(world, mode):
         site.cluster.refused("not_confirmed: on purpose", *repair)
         site.cluster.holdfast(*repair, "--yes")
     site.expect_yes()
+
+
+@pytest.mark.parametrize("seconds", [0, 4, 8])
+@flavours(full=BOTH)
+def test_a_source_that_restarts_read_only_is_one_outage(world, seconds):
+    site = Site(world, "protected")
+    site.source.options += ["--read-only"]
+    site.source.kill()
+    began = now()
+    time.sleep(seconds)
+    site.source.start(wait=False)
+    last_yes = began
+
+    def cause():
+        nonlocal last_yes
+        asked, verdict = now(), site.writes()
+        last_yes = asked if verdict["state"] == "yes" else last_yes
+        return verdict["cause"]
+
+    wait_for(cause, "read_only")
+    assert last_yes - began < limit(9)
 
 
 # ---- slow commits
