@@ -50,6 +50,7 @@ MINUTES = float(os.environ.get("HOLDFAST_MINUTES", 7.5))
 CUTS = int(os.environ.get("HOLDFAST_CUTS", 40))
 PROMISE = 30  # seconds without a commit
 NOTICED = 10  # seconds without a commit, after which status must not say that all is well
+RECONNECT = 1  # seconds that the clients need to commit, once they can
 RATE = 30  # requests a second, each on a new connection; they fill a source within five seconds
 STEPS = ["begun", "closed", "following", "final", "writable", "done"]
 
@@ -549,16 +550,20 @@ class StatusWatch:
             with contextlib.suppress(subprocess.TimeoutExpired, ValueError, KeyError, TypeError):
                 answer = self.world.run(*node.command("--format", "json", "status"), check=False, quiet=True, timeout=5)
                 status = json.loads(answer.out)
-                if status["writes"]["state"] == "yes" or status["problems"] == []:
+                if (
+                    status["writes"]["state"] == "yes"
+                    or status["problems"] == []
+                    and status["writes"]["state"] != "down"
+                ):
                     self.well.append((began, now(), node))
 
-    def check(self):
-        """Call it after clients have committed again."""
+    def check(self, since):
+        """Call it after clients have committed again. They have been trying to since that time."""
+        wait_until(lambda: self.well, what="status says that all is well")
         well, self.well = self.well, []
-        ends = [commit.ended for commit in self.world.ledger.commits(well[0][0] - 300)] if well else []
+        ends = [since, *(commit.ended for commit in self.world.ledger.commits(since))]
         for began, ended, node in well:
-            earlier = bisect.bisect(ends, ended)
-            down = began - ends[earlier - 1] if earlier else 0
+            down = began - ends[max(0, bisect.bisect(ends, ended + limit(RECONNECT)) - 1)]
             assert down < limit(NOTICED), (
                 f"{node} reported no problem {now() - began:.0f} s ago, {down:.1f} s into an outage"
             )
@@ -670,7 +675,7 @@ class Nemesis:
         refused = topology.wait_whole(may_refuse=self.mixed)
         self.world.note(f"all is healed after {now() - healed:.1f} s; refused: {refused}")
         topology.wait_writes()
-        self.status.check()
+        self.status.check(crowd.began)
         clients.stop()
         crowd.stop()
         for load in topology.loads:
@@ -735,7 +740,7 @@ class ProtectedNemesis:
         topology.wait_whole()
         topology.wait_writes()
         topology.wait_whole()  # the first answer may have been older than the last fault
-        self.status.check()
+        self.status.check(crowd.began)
         crowd.stop()
         commands = topology.operator.counts - commands
         if source not in self.faults.lost and (self.has_account or not self.faults.lost):

@@ -86,7 +86,7 @@ class Crowd:
     TOO_MANY_CONNECTIONS = 1040
 
     def __init__(self, world, *servers, rate):
-        self.ledger, self.servers, self.at = world.ledger, servers, 0
+        self.ledger, self.servers, self.at, self.began = world.ledger, servers, 0, now()
         self.client, self.stopping, self.refused_at = next(self.ledger.clients), threading.Event(), None
         world.cleanup.callback(self.stop)
         self.running = world.background(self.run, rate)
