@@ -331,8 +331,12 @@ void monitor_get_report(const struct monitor *m, struct monitor_report *report)
 
 struct source_activity monitor_get_activity(const struct monitor *m)
 {
-    bool is_current = m->load.server_id == servers_source_id(cluster_state(m->cluster));
-    return is_current ? m->activity : (struct source_activity){};
+    if (m->load.server_id != servers_source_id(cluster_state(m->cluster))) {
+        return (struct source_activity){};
+    }
+    struct source_activity activity = m->activity;
+    activity.is_read_only = m->load.is_read_only && !m->load.is_node && monitor_link_streams(m);
+    return activity;
 }
 
 /* The facts for a verdict, with the values that they point to. */

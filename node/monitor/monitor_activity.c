@@ -72,6 +72,7 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     a->is_silent = a->is_unheard && time_ge(time_diff(now, m->answered_at), SILENT_TIME);
     a->is_sampled = streams && time_is_set(l->sampled_at) &&
                     time_lt(time_diff(now, l->sampled_at), SAMPLED_TIME);
+    a->sample_age = time_is_set(l->sampled_at) ? time_diff(now, l->sampled_at) : DURATION_MAX;
     struct instant committed_at = time_min(l->committed_at, l->received_at);
     a->quiet_for = time_is_set(committed_at)
                        ? duration_whole_s(time_diff(l->sampled_at, committed_at))
@@ -85,7 +86,6 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     a->answer_time = streams && !a->is_unheard && time_is_set(l->asked_at)
                          ? duration_whole_s(time_diff(now, l->asked_at))
                          : DURATION_ZERO;
-    a->is_read_only = streams && l->is_read_only;
     if (a->is_sampled) {
         a->is_full = l->has_refused || (l->max_connections && l->connected >= l->max_connections);
     } else {

@@ -52,6 +52,7 @@ static void finish_check(struct monitor *m)
     setting_checks_keep(&m->running, &m->last);
     note_check_changes(m);
     m->last = m->running;
+    m->load.is_read_only = m->last.read_only; /* the next sample may be a second away */
     m->checking = false;
     m->checked_wall = env_wall(m->loop);
     bool complete = true;

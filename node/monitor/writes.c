@@ -35,7 +35,7 @@ static const struct symptom_row {
     struct duration onset_time;  /* it is established when it has been seen for this long */
     struct duration linger_time; /* its episode ends when it has been absent for this long */
 } SYMPTOM_ROWS[SYMPTOMS] = {
-    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, SECONDS(3), SECONDS(3)},
+    [SYMPTOM_SILENT] = {WRITES_DOWN, WRITES_source_lost, SECONDS(3), SECONDS(2)},
     [SYMPTOM_READ_ONLY] = {WRITES_DOWN, WRITES_read_only, SECONDS(4), SECONDS(2)},
     [SYMPTOM_LOCKED] = {WRITES_DOWN, WRITES_global_lock, SECONDS(3), SECONDS(4)},
     [SYMPTOM_STALLED] = {WRITES_DOWN, WRITES_none, SECONDS(1), SECONDS(30)},
@@ -152,14 +152,13 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     bool is_quiet = a->is_sampled && time_ge(a->quiet_for, QUIET_TIME);
     bool is_locked = a->is_locked || (a->sessions.global_waiters && is_quiet);
     bool is_blind = !a->probes && !a->sessions.sees_others;
+    if (!a->is_sampled && (h->confirmed || h->returning)) { /* not so for a new source */
+        h->returning = duration_s(CONFIRMED_TIME);
+    } else if (h->returning) {
+        h->returning--;
+    }
     note_symptom(h, SYMPTOM_SILENT, a->is_silent, nullptr);
-    h->returning = a->is_silent ? duration_s(CONFIRMED_TIME) : h->returning - (h->returning != 0);
-    h->confirmed = is_established(h, SYMPTOM_SILENT) ? 0 : h->confirmed;
-    /* If the source comes back read-only, that is no short pause, but the same outage. */
-    uint64_t read_only_for = h->returning ? duration_s(SYMPTOM_ROWS[SYMPTOM_READ_ONLY].onset_time)
-                                          : 1;
-    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only ? read_only_for : 0,
-                 nullptr);
+    note_symptom(h, SYMPTOM_READ_ONLY, a->is_read_only && !f->waives_read_only, nullptr);
     note_symptom(h, SYMPTOM_LOCKED, is_locked, &a->sessions.holder);
     note_symptom(h, SYMPTOM_FULL, a->is_full, &a->sessions.busiest);
     note_symptom(h, SYMPTOM_VOLUME, f->has_broken_volume, nullptr);
@@ -180,6 +179,8 @@ void writes_note(struct writes_history *h, const struct writes_facts *f)
     if (a->is_sampled && (time_lt(a->quiet_for, QUIET_TIME) || a->is_unlocked) &&
         (h->confirmed || !has_symptom)) {
         h->confirmed = duration_s(CONFIRMED_TIME);
+    } else if (time_ge(a->sample_age, CONFIRMED_TIME) || is_established(h, SYMPTOM_SILENT)) {
+        h->confirmed = 0;
     } else if (h->confirmed) {
         h->confirmed--;
     }
@@ -262,6 +263,10 @@ struct writes_verdict writes_judge(const struct writes_history *h, const struct 
     }
     if (f->source.is_read_only && f->waives_read_only) {
         return verdict_of(WRITES_UNKNOWN, WRITES_waived, 0);
+    }
+    /* If the source comes back read-only, that is no short pause, but the same outage. */
+    if (f->source.is_read_only && h->returning) {
+        return judge_symptom(h, SYMPTOM_READ_ONLY);
     }
     bool is_confirmed = h->confirmed && !f->source.is_unheard;
     return is_confirmed ? verdict_of(WRITES_YES, WRITES_none, 0)

@@ -52,9 +52,10 @@ enum writes_cause {
 
 /* What the leader's monitor has measured. All times are 0 if nothing waits. */
 struct source_activity {
-    bool is_silent;  /* neither the link nor the monitor gets an answer */
-    bool is_unheard; /* the link is lost or gets nothing, possibly only for a moment */
-    bool is_sampled; /* the counters below are recent */
+    bool is_silent;             /* neither the link nor the monitor gets an answer */
+    bool is_unheard;            /* the link is lost or gets nothing, possibly only for a moment */
+    bool is_sampled;            /* the counters below are recent */
+    struct duration sample_age; /* it also counts time in which this process was suspended */
     bool is_read_only;
     bool is_full;              /* it has reached max_connections */
     bool is_locked;            /* the lock test has timed out */
@@ -113,7 +114,7 @@ struct writes_history {
     } episodes[SYMPTOMS];
     enum writes_cause explanation; /* of SYMPTOM_SLOW and SYMPTOM_STALLED */
     bool has_outage;    /* one was reported, so it stays if the link reconnects meanwhile */
-    uint64_t returning; /* for how much longer the source counts as just back from an outage */
+    uint64_t returning; /* for how much longer the source counts as back from being unseen */
     uint64_t prompt;    /* for how long commits have been returning promptly */
     uint64_t confirmed; /* for how much longer the last good sign is valid */
 };

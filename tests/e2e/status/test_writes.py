@@ -246,15 +246,21 @@ def test_a_read_only_source(world, mode):
     site.expect_yes()
 
 
-@pytest.mark.parametrize("seconds", [0, 4, 8])
+@pytest.mark.parametrize("seconds, is_frozen", [(0, False), (8, False), (15, True)])
 @flavours(full=BOTH)
-def test_a_source_that_restarts_read_only_is_one_outage(world, seconds):
+def test_a_source_that_restarts_read_only_is_one_outage(world, seconds, is_frozen):
+    """`is_frozen`: the nodes do not see that it is down."""
     site = Site(world, "protected")
     site.source.options += ["--read-only"]
+    frozen = list(site.cluster) * is_frozen
+    for node in frozen:
+        node.pause()
     site.source.kill()
     began = now()
     time.sleep(seconds)
-    site.source.start(wait=False)
+    site.source.start(wait=is_frozen)
+    for node in frozen:
+        node.resume()
     last_yes = began
 
     def cause():
