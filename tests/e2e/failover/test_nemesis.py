@@ -735,16 +735,15 @@ class ProtectedNemesis:
         for n in range(len(topology.servers)):
             topology.load(*topology.servers[n:], *topology.servers[:n], clients=1, pause=0.04)
         crowd, source = Crowd(self.world, *topology.servers, rate=RATE), self.faults.source()
-        rebuilds, commands = topology.operator.counts["replica add", True], topology.operator.counts.copy()
+        rebuilds = topology.operator.counts["replica add", True]
+        # Everything else has to heal by itself. Without the account, nobody else repairs a replica.
+        topology.operator.is_on_duty = lambda: source in self.faults.lost if self.has_account else self.faults.lost
         self.faults.play_round(self.dice, kinds)
         topology.wait_whole()
         topology.wait_writes()
         topology.wait_whole()  # the first answer may have been older than the last fault
         self.status.check(crowd.began)
         crowd.stop()
-        commands = topology.operator.counts - commands
-        if source not in self.faults.lost and (self.has_account or not self.faults.lost):
-            assert not commands, f"the source was not lost, but the operator had to run {commands}"
         if topology.operator.counts["replica add", True] > rebuilds:
             self.power.sync()  # see "Replica repair" in docs/limits.md
         self.excuse_loss_windows()

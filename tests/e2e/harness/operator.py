@@ -27,6 +27,7 @@ class Operator:
         self.numbers = itertools.count(1)
         self.process, self.failover_env = None, {}  # for faults that hit the running command
         self.is_busy, self.error = False, None
+        self.is_on_duty = lambda: True
         world.supervise(self.watch)
 
     @property
@@ -40,7 +41,7 @@ class Operator:
             while not self.world.closing.wait(0.5):
                 if status := self.read_status():
                     self.route_clients(status)
-                    self.attend(status["problems"])
+                    self.attend(status["problems"] if self.is_on_duty() else [])
         except Exception as error:
             self.error = error
             self.world.note("the operator gives up:", error)
