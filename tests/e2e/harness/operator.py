@@ -90,6 +90,8 @@ class Operator:
         elif "give --assume never-released" in refusal and "--assume" not in words:
             self.obey([*words, "--assume", "never-released"], problems)  # this operator never ends a commit's wait
         elif "give --accept-data-loss" in refusal and "--accept-data-loss" not in words:
+            if words[0] == "failover" and self.source_has_returned():
+                return
             assert words[0] != "failover" or any(problem["kind"] == "loss_window" for problem in problems), (
                 f"a failover is refused although no loss window is reported: {refusal}"
             )
@@ -99,6 +101,12 @@ class Operator:
             self.servers[words[2]].process.signal(signal.SIGKILL)
         elif words[:2] == ["replica", "rejoin"] and f"holdfast replica add {words[2]} --replace" in refusal:
             self.obey(["replica", "add", words[2], "--replace", "--db-user", "ops"], problems)
+
+    def source_has_returned(self):
+        """MariaDB restarts without semi-sync, so a failover that meets it then is rightly refused."""
+        self.world.closing.wait(PATIENCE)
+        status = self.read_status()
+        return not status or not any("failover" in (problem["command"] or "") for problem in status["problems"])
 
     def run(self, words):
         """Returns the output if the command has failed, and otherwise ""."""
