@@ -138,7 +138,7 @@ static void monitor_logged_in(void *owner)
 static void monitor_client_failed(void *owner, uint16_t code, const char *why)
 {
     struct monitor *m = owner;
-    bool answering = m->answering;
+    bool answering = m->answering, is_first_loss = code == CONNECTION_LOST && !m->error[0];
     snprintf(m->error, sizeof m->error, "%.500s", why);
     m->error_code = code;
     if (code || client_stream_error(m->client)) {
@@ -155,7 +155,7 @@ static void monitor_client_failed(void *owner, uint16_t code, const char *why)
         return;
     }
     source_may_be_gone(m->source);
-    m->retry_at = env_after(m->loop, RETRY_TIME);
+    m->retry_at = is_first_loss ? INSTANT_NONE : env_after(m->loop, RETRY_TIME);
     m->link_at_failure = monitor_link(m).since_wall;
     m->checking = false;
     monitor_fail_requests(m, MONITOR_CHECK, REQUEST_ANY, m->error);

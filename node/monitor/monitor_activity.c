@@ -14,8 +14,6 @@
 constexpr struct duration SAMPLED_TIME = SECONDS(3); /* the age at which the counters are void */
 constexpr struct duration SILENT_TIME = SECONDS(2);  /* the link has missed four heartbeats */
 constexpr int LARGE_BYTES = 1 << 20;
-constexpr int CANNOT_CONNECT = 2003;
-constexpr int CONNECTION_LOST = 2013;
 
 static uint64_t number_named(const struct result *r, const char *name)
 {
@@ -69,7 +67,11 @@ static void measure_load(const struct monitor *m, const struct source_status *li
     a->is_unheard = streams ? time_ge(time_diff(now, link->heard_at), SILENT_TIME)
                             : link->error[0] && (link->error_code == CANNOT_CONNECT ||
                                                  link->error_code == CONNECTION_LOST);
-    a->is_silent = a->is_unheard && time_ge(time_diff(now, m->answered_at), SILENT_TIME);
+    /* A server that shuts down ends its dumps last, which can take many seconds. */
+    bool is_closed = m->error[0] && m->error_code == CANNOT_CONNECT &&
+                     time_ge(time_diff(now, l->received_at), SILENT_TIME);
+    a->is_silent = (a->is_unheard || is_closed) &&
+                   time_ge(time_diff(now, m->answered_at), SILENT_TIME);
     a->is_sampled = streams && time_is_set(l->sampled_at) &&
                     time_lt(time_diff(now, l->sampled_at), SAMPLED_TIME);
     a->sample_age = time_is_set(l->sampled_at) ? time_diff(now, l->sampled_at) : DURATION_MAX;

@@ -8,6 +8,10 @@
 #include "node/source/client.h"
 #include "protocol/binlog/probe.h"
 
+/* error numbers of MySQL's clients */
+constexpr int CANNOT_CONNECT = 2003;
+constexpr int CONNECTION_LOST = 2013;
+
 /* REQUEST_SENT: the statement, or the check, that answers the request is under way. REQUEST_ANY:
  * either of the two states. */
 enum request_state { REQUEST_WAITS = 1, REQUEST_SENT = 2, REQUEST_ANY = 3 };

@@ -52,7 +52,7 @@ enum writes_cause {
 
 /* What the leader's monitor has measured. All times are 0 if nothing waits. */
 struct source_activity {
-    bool is_silent;             /* neither the link nor the monitor gets an answer */
+    bool is_silent;             /* the monitor gets no answer, and the link no transaction */
     bool is_unheard;            /* the link is lost or gets nothing, possibly only for a moment */
     bool is_sampled;            /* the counters below are recent */
     struct duration sample_age; /* it also counts time in which this process was suspended */

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import signal
 import time
 
 import pytest
@@ -271,6 +272,19 @@ def test_a_source_that_restarts_read_only_is_one_outage(world, seconds, is_froze
 
     wait_for(cause, "read_only")
     assert last_yes - began < limit(9)
+
+
+@flavours(full=MYSQL)
+def test_a_source_that_takes_long_to_shut_down(world):
+    """It refuses all clients, but keeps the link until its last statement has ended."""
+    site = Site(world, "protected")
+    statement = "SELECT REPEAT('a', 2e6) LIKE CONCAT('%', REPEAT('a', 1e5), 'b%')"  # it ignores KILL
+    world.background(site.source.sql, statement)
+    wait_until(lambda: statement in [row["Info"] for row in site.source.rows("SHOW FULL PROCESSLIST")])
+    site.source.process.signal(signal.SIGTERM)
+    site.expect("down", "source_lost", steady=1)
+    assert site.source.process.running
+    site.source.kill()
 
 
 # ---- slow commits
