@@ -16,6 +16,7 @@
 #include "protocol/base/mem.h"
 #include "protocol/wire/command.h"
 #include "protocol/wire/wire.h"
+#include "protocol/policy/setting_checks.h"
 
 #include <stdio.h>
 #include <stdlib.h>

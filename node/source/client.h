@@ -22,11 +22,6 @@
 #include "protocol/wire/result.h"
 #include "raft/state/entry.h"
 
-/* The reserve is in use if the second answer is greater than the first. With WHERE instead of LIKE,
- * MariaDB would compute all counters, and some of them wait for a waiting CREATE USER. */
-#define CONNECTIONS_MAX_QUERY "SELECT @@GLOBAL.max_connections"
-#define CONNECTIONS_QUERY "SHOW GLOBAL STATUS LIKE 'Threads_connected'"
-
 struct client;
 struct cluster;
 
@@ -64,7 +59,7 @@ void client_free(struct client **client);
 /* Like client_free, but it may block. For the end of the process. */
 void client_end(struct client **client);
 
-/* The number in the answer to one of those two queries; 0: there is none. */
+/* The number in the answer to CONNECTIONS_MAX_QUERY or CONNECTIONS_QUERY; 0: there is none. */
 uint64_t client_connections_in(const struct result *answer);
 /* Lets the client stay in the server's reserve. Call it right after client_open. */
 void client_allow_reserve(struct client *client);

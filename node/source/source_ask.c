@@ -13,6 +13,7 @@
 
 #include "protocol/base/check.h"
 #include "protocol/base/mutation.h"
+#include "protocol/policy/setting_checks.h"
 
 #include <inttypes.h>
 #include <stdio.h>

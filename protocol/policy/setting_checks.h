@@ -115,6 +115,12 @@ size_t setting_checks_count(const struct setting_checks *c, enum check_grade sta
 /* The lifetime of a password in days, from the text of SHOW CREATE USER. 0: it never expires. */
 unsigned long setting_checks_password_days(const char *create_user, unsigned long by_default);
 
+/* A server's reserve for administrators is in use if the second answer is greater than the first.
+ * With WHERE instead of LIKE, MariaDB would compute all counters, and some of them wait for a
+ * waiting CREATE USER. */
+#define CONNECTIONS_MAX_QUERY "SELECT @@GLOBAL.max_connections"
+#define CONNECTIONS_QUERY "SHOW GLOBAL STATUS LIKE 'Threads_connected'"
+
 #define COUNTERS_QUERY \
     "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'Rpl_semi_sync%' OR Variable_name LIKE 'Innodb%lsn%' OR Variable_name LIKE 'Innodb_os_log%fsyncs'"
 void counters_read(struct source_counters *counters, const struct result *result);

@@ -110,6 +110,22 @@ def test_no_node_waits_in_the_last_connection_for_a_change_of_accounts(world):
     change.result(30)
 
 
+@pytest.mark.background
+@flavours(full=BOTH)
+def test_the_nodes_leave_the_last_connection_of_a_replaced_source_to_the_operator(world):
+    topology = Topology(world, cables=True, options=DEFAULT_LIMITS)
+    old, cable = topology.source, topology.cables[topology.source]
+    crowd = Crowd(world, old, rate=50)
+    crowd.wait_commit()
+    cable.cut()
+    cable.disconnect()
+    topology.cluster.holdfast("failover", topology.heir.address, "--db-user", "ops")
+    crowd.wait_full()
+    cable.mend()
+    time.sleep(10)
+    assert "SIGKILL" in topology.cluster.holdfast("replica", "rejoin", old.address, "--db-user", "ops", check=False).err
+
+
 @flavours(full=BOTH)
 def test_a_source_that_is_merely_full_is_not_replaced(world):
     """An operator occupies the last connection. Status says so, and commits resume when that session ends."""

@@ -89,6 +89,9 @@ struct run {
     char password[PASSWORD_SIZE];
     struct buf ca, cert, key;
     bool connect_quickly; /* give up soon on a server that does not answer */
+    /* server_open fails if the server has only its reserve left (node/source/client.h). A replaced
+     * source may stay full of waiting commits, and an operator needs that connection. */
+    bool leaves_reserve;
 
     /* revert.c */
     struct revert *revert; /* the newest entry of the stack */

@@ -10,6 +10,7 @@
 
 #include "protocol/base/text.h"
 #include "protocol/base/check.h"
+#include "protocol/policy/setting_checks.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -675,10 +676,23 @@ bool server_reconnect(struct run *r, struct server *s)
            (!s->lock_wait_s || server_limit_lock_waits(r, s, s->lock_wait_s));
 }
 
+static bool server_is_in_reserve(struct run *r, struct server *s)
+{
+    uint64_t limit = strtoull(server_value(r, s, CONNECTIONS_MAX_QUERY), nullptr, 10);
+    return server_ask(r, s, CONNECTIONS_QUERY) && r->rows.nrows &&
+           strtoull(run_cell(r, 0, "Value"), nullptr, 10) > limit;
+}
+
 bool server_open(struct run *r, struct server *s, const char *address)
 {
     if (server_connect(r, s, address) && server_is_node(s)) {
         return run_fail(r, ERROR_is_node, "%s is a Holdfast node, not a database server", s->name);
+    }
+    if (r->leaves_reserve && server_is_in_reserve(r, s)) {
+        run_fail(r, ERROR_server_unreachable, "cannot connect to %s: Too many connections",
+                 s->name);
+        server_close(s);
+        return false;
     }
     server_check_flavour(r, s);
     server_limit_lock_waits(r, s, 1);

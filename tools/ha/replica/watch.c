@@ -253,6 +253,7 @@ void watch_one_server(struct run *r, const struct known_server *known)
     struct watched w = {.r = r, .known = known};
     enum replication_state state = REPLICATION_UNKNOWN;
     r->connect_quickly = true;
+    r->leaves_reserve = known->status.replaced_by != 0;
     r->node->timeout = ANSWER_S;
     while (state != REPLICATION_UNREACHABLE) {
         struct attempt attempt = run_attempt(r);

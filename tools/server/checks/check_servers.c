@@ -296,6 +296,7 @@ static unsigned check_server(struct run *r, const struct known_server *k,
     if (r->options.unattended) { /* or the results for the other servers would become stale */
         run_set_deadline(r, k->address, clock_seconds(), INSPECTION_S);
     }
+    r->leaves_reserve = r->options.unattended && k->status.replaced_by;
     if (server_open(r, &s, k->address) && s.server_id != k->server_id) {
         run_fail(r, ERROR_other_server,
                  "another server answers there (server_id %" PRIu32 ", not %" PRIu32 ")",
