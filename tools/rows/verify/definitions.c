@@ -28,6 +28,10 @@ constexpr int ROUND_PAUSE_MS = 17; /* times the number of the round */
     "SUBSTRING_INDEX(GRANTEE, '@', -1) NOT IN ('''localhost''', '''127.0.0.1''', '''::1''') AND GRANTEE NOT LIKE '''PUBLIC''%' AND GRANTEE NOT LIKE '''root''@%' AND GRANTEE NOT LIKE '''''@%' AND GRANTEE <> '''" CLONE_USER \
     "''@''%'''"
 
+/* The dialect's reserve_privilege, of an account that can read the binlog. */
+#define IS_RESERVE_OF_READER \
+    "(PRIVILEGE_TYPE IN ('CONNECTION ADMIN', IF(@@version LIKE '5.%', 'SUPER', 'CONNECTION_ADMIN')) AND GRANTEE IN (SELECT GRANTEE FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = 'REPLICATION SLAVE'))"
+
 #define IS_SALTED "plugin IN ('caching_sha2_password', 'sha256_password', 'parsec')"
 
 /* The same password gets another hash each time that it is set, so these prove no difference. */
@@ -92,9 +96,10 @@ static const struct catalog_list OF_ACCOUNTS[] = {
      "mysql.user WHERE " IS_REMOTE_ACCOUNT("User", "Host")},
     /* A new version has more global privileges, and gives them to its administrators. If the
      * cluster reads with an operator's account, only the servers that have been its source have
-     * granted that account the three privileges below. */
+     * granted that account the privileges below. */
     {"a global privilege of", "GRANTEE", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
-     "information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE NOT IN ('REPLICATION CLIENT', 'BINLOG MONITOR', 'REPLICATION MASTER ADMIN') AND " IS_REMOTE_GRANTEE},
+     "information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE NOT IN ('REPLICATION CLIENT', 'BINLOG MONITOR', 'REPLICATION MASTER ADMIN') AND NOT " IS_RESERVE_OF_READER
+     " AND " IS_REMOTE_GRANTEE},
     {"a privilege of", "GRANTEE, TABLE_SCHEMA", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
      "information_schema.SCHEMA_PRIVILEGES WHERE " IS_REMOTE_GRANTEE},
     {"a privilege of", "GRANTEE, TABLE_SCHEMA, TABLE_NAME", "''", "PRIVILEGE_TYPE, IS_GRANTABLE",
