@@ -138,13 +138,14 @@ class Shop:
 
     def log_in(self, at, user, password):
         """Returns a session, or None. A server gets the attempt from the address of the nodes."""
+        has_tls = at not in self.servers or not at.is_mariadb
         try:
             return Session(
                 host=at.host,
                 port=at.port,
                 user=user,
                 password=password,
-                ssl={"check_hostname": False},
+                ssl={"check_hostname": False} if has_tls else None,
                 **({} if at in self.servers else {"bind_address": next(ADDRESSES)}),
             )
         except SqlError as error:
