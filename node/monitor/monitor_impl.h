@@ -175,7 +175,7 @@ struct monitor {
     uint64_t redo_synced;
     struct duration redo_wait;     /* the length of that wait at the last sample */
     struct duration redo_interval; /* innodb_flush_log_at_timeout */
-    uint64_t old_dumps;            /* how many dumps of earlier leaders the source has */
+    uint64_t old_dumps;            /* how many earlier dumps of the cluster the source has */
     uint64_t killed_dump;          /* the connection id in our last KILL of one */
     /* number of samples in a row with other semi-sync clients, and without */
     unsigned others_for, alone_for;

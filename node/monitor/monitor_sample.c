@@ -69,7 +69,7 @@ static void variables_answered(void *owner, int status, const struct result *r)
     monitor_look_for_imported(m);
 }
 
-/* ---- the dump of an earlier leader ---- */
+/* ---- earlier dumps of the cluster ---- */
 
 static void old_dump_ended(void *owner, int status, const struct result *)
 {
@@ -103,7 +103,7 @@ static void old_dumps_answered(void *owner, int status, const struct result *r)
     LOCAL_STR(sql) = mem_printf("KILL %" PRIu64, newest);
     m->killed_dump = newest;
     env_log(m->loop, ENV_INFO,
-            "source: ending the dump of an earlier leader source=%s connection=%" PRIu64,
+            "source: ending an earlier dump of the cluster source=%s connection=%" PRIu64,
             m->address, newest);
     monitor_query(m, sql, old_dump_ended);
 }

@@ -93,8 +93,8 @@ void source_resume(struct source *source);
  * those that are needed for an ACK are opened. */
 void source_note_hung(struct source *source, bool is_hung);
 constexpr int OLD_DUMP_QUERY_MAX = 8192;
-/* Writes a SELECT that returns the connection ids of the dumps that earlier leaders have left on
- * the source, with spaces between them. False: the source is not being read. */
+/* Writes a SELECT that returns the connection ids of the earlier dumps that are left on the
+ * source, with spaces between them. False: the source is not being read. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);
 /* Call this when another connection to the source has failed. A link that waits for room does not
  * read its socket, so it would not notice that the source has died or restarted. It reconnects. */

@@ -448,22 +448,20 @@ static void take_fact(struct source *s, enum source_fact fact)
 
 /* MariaDB keeps the dump of a leader that hangs or has lost its power (see dump_server_id), and
  * counts it as another semi-sync replica. So does MySQL, while it waits to write to that dump. So
- * each dump holds a lock whose name has its term, by which a later leader finds it. Each term has
- * two names: after a reconnect, the dump before may still hold one. */
-static void put_dump_lock(const struct source *s, uint64_t term, int which, struct buf *sql)
+ * each dump holds a lock whose name has its term and its dump_turn, by which the leader finds it
+ * later. */
+static void put_dump_lock(const struct source *s, uint64_t term, unsigned turn, struct buf *sql)
 {
     char secret[SEAL_WORD_SIZE];
     login_policy_lock_secret(s->cluster, "dump", secret);
-    buf_printf(sql, "'holdfast %s %" PRIu64 "%c'", secret, term, which);
+    buf_printf(sql, "'holdfast %s %" PRIu64 "%c'", secret, term, (int)('a' + turn));
 }
 
 static void build_dump_lock(struct source *s, struct buf *sql)
 {
-    for (int which = 'a'; which <= 'b'; which++) {
-        buf_str(sql, which == 'a' ? "DO GET_LOCK(" : " OR GET_LOCK(");
-        put_dump_lock(s, cluster_term(s->cluster), which, sql);
-        buf_str(sql, ", 0)");
-    }
+    buf_str(sql, "DO GET_LOCK(");
+    put_dump_lock(s, cluster_term(s->cluster), s->dump_turn, sql);
+    buf_str(sql, ", 0)");
 }
 
 bool source_put_old_dump_query(const struct source *s, struct buf *sql)
@@ -471,11 +469,13 @@ bool source_put_old_dump_query(const struct source *s, struct buf *sql)
     constexpr int TERMS = 32;
     uint64_t own = cluster_term(s->cluster);
     buf_str(sql, "SELECT CONCAT_WS(' ', NULL");
-    for (uint64_t term = own > TERMS ? own - TERMS : 1; term < own; term++) {
-        for (int which = 'a'; which <= 'b'; which++) {
-            buf_str(sql, ", IS_USED_LOCK(");
-            put_dump_lock(s, term, which, sql);
-            buf_str(sql, ")");
+    for (uint64_t term = own > TERMS ? own - TERMS : 1; term <= own; term++) {
+        for (unsigned turn = 0; turn < DUMP_TURNS; turn++) {
+            if (term != own || turn != s->dump_turn) {
+                buf_str(sql, ", IS_USED_LOCK(");
+                put_dump_lock(s, term, turn, sql);
+                buf_str(sql, ")");
+            }
         }
     }
     buf_str(sql, ")");
@@ -547,14 +547,14 @@ static uint32_t cluster_server_id(struct source *s)
 /* The server id in the dump request.
  *
  * MariaDB ends an older dump with the same server id. If that dump's connection is silent, because
- * the old leader hangs or is cut off, the whole server stands still meanwhile. So on MariaDB each
- * term of the cluster uses another server id. */
+ * the old leader hangs or the network has failed, the whole server stands still meanwhile. So on
+ * MariaDB each term of the cluster, and each turn in it, uses another server id. */
 static uint32_t dump_server_id(struct source *s)
 {
-    constexpr int LEADERSHIPS = 64;
-    bool mariadb = s->peer.origin.flavour == FLAVOUR_MARIADB;
+    constexpr unsigned IDS = 64;
+    uint64_t offset = (cluster_term(s->cluster) + s->dump_turn * (IDS / DUMP_TURNS)) % IDS;
     return cluster_server_id(s) +
-           (mariadb ? (uint32_t)(cluster_term(s->cluster) % LEADERSHIPS) : 0);
+           (s->peer.origin.flavour == FLAVOUR_MARIADB ? (uint32_t)offset : 0);
 }
 
 /* May this source be followed? False: the connection was ended, with the reason. */

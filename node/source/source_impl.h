@@ -61,6 +61,8 @@ constexpr struct duration SOURCE_CONNECT_TIME = SECONDS(2);
 constexpr unsigned SOURCE_FULL_LOGINS = 100;
 constexpr struct duration SOURCE_FULL_DELAY = MILLISECONDS(40);
 
+constexpr unsigned DUMP_TURNS = 2; /* see source.dump_turn */
+
 /* The real dump is preceded by short dumps on separate connections. Each answers one question. */
 enum source_short_dump {
     SHORT_DUMP_NONE, /* this connection makes the real dump */
@@ -197,6 +199,9 @@ struct source {
     struct duration backoff;
     /* number of the current connection; callbacks of earlier ones do nothing */
     uint64_t connection;
+    /* Semi-sync dumps take turns, below DUMP_TURNS. The source may not have noticed the end of the
+     * last one, so the next must be distinguishable from it. */
+    unsigned dump_turn;
 
     struct source_ready *ready;
     struct feeds *feeds;

@@ -82,6 +82,9 @@ void source_disconnect(struct source *s)
         env_stream_abort(s->link.stream);
         s->link.stream = nullptr;
     }
+    if (s->status.phase == SOURCE_STREAMING && s->peer.semi_sync) {
+        s->dump_turn = (s->dump_turn + 1) % DUMP_TURNS;
+    }
     client_link_close(&s->link);
     source_early_ack_end(s);
     feeds_forget_position(s->feeds);

@@ -264,6 +264,24 @@ def test_an_init_connect_that_writes_does_not_keep_the_leader_out(world):
     assert crowd.wait_commit() <= limit(RESUME)
 
 
+@pytest.mark.alone
+@pytest.mark.background
+@flavours(full=BOTH)
+def test_the_leader_does_not_wait_for_its_own_old_dump(world):
+    """The source keeps that dump until its next retransmission, which comes about 50 s after the cut."""
+    network = world.network()
+    topology = Topology(world, network=network, options=DEFAULT_LIMITS)
+    crowd = Crowd(world, topology.source, rate=200)
+    for _ in range(2):
+        world.ledger.wait_commits(400)
+        network.unplug(*topology.servers)
+        time.sleep(28)
+        network.heal()
+        assert crowd.wait_commit() <= limit(RESUME)
+        wait_for(lambda: topology.source.semi_sync()["clients"], 1, 15)  # the monitor reconnects first
+    assert "check=other_clients state=critical" not in topology.cluster.log_text()
+
+
 class Outages:
     """Each is a generator that yields once while the majority is away."""
 
