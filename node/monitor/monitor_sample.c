@@ -69,7 +69,7 @@ static void variables_answered(void *owner, int status, const struct result *r)
     monitor_look_for_imported(m);
 }
 
-/* ---- earlier dumps of the cluster ---- */
+/* ---- abandoned dumps that the source still runs ---- */
 
 static void old_dump_ended(void *owner, int status, const struct result *)
 {

@@ -93,8 +93,9 @@ void source_resume(struct source *source);
  * those that are needed for an ACK are opened. */
 void source_note_hung(struct source *source, bool is_hung);
 constexpr int OLD_DUMP_QUERY_MAX = 8192;
-/* Writes a SELECT that returns the connection ids of the earlier dumps that are left on the
- * source, with spaces between them. False: the source is not being read. */
+/* The source may still run dumps that this leader or an earlier one has abandoned. This writes a
+ * SELECT that returns their connection ids, separated by spaces. It returns false if the link is
+ * not streaming. */
 bool source_put_old_dump_query(const struct source *source, struct buf *sql);
 /* Call this when another connection to the source has failed. A link that waits for room does not
  * read its socket, so it would not notice that the source has died or restarted. It reconnects. */

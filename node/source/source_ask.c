@@ -448,8 +448,8 @@ static void take_fact(struct source *s, enum source_fact fact)
 
 /* MariaDB keeps the dump of a leader that hangs or has lost its power (see dump_server_id), and
  * counts it as another semi-sync replica. So does MySQL, while it waits to write to that dump. So
- * each dump holds a lock whose name has its term and its dump_turn, by which the leader finds it
- * later. */
+ * each dump holds a named lock, by which the leader can find and end it later. The name contains
+ * the Raft term and source.dump_turn. */
 static void put_dump_lock(const struct source *s, uint64_t term, unsigned turn, struct buf *sql)
 {
     char secret[SEAL_WORD_SIZE];
@@ -548,7 +548,7 @@ static uint32_t cluster_server_id(struct source *s)
  *
  * MariaDB ends an older dump with the same server id. If that dump's connection is silent, because
  * the old leader hangs or the network has failed, the whole server stands still meanwhile. So on
- * MariaDB each term of the cluster, and each turn in it, uses another server id. */
+ * MariaDB the id changes with each Raft term, and after each semi-sync dump (source.dump_turn). */
 static uint32_t dump_server_id(struct source *s)
 {
     constexpr unsigned IDS = 64;

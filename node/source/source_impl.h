@@ -199,8 +199,9 @@ struct source {
     struct duration backoff;
     /* number of the current connection; callbacks of earlier ones do nothing */
     uint64_t connection;
-    /* Semi-sync dumps take turns, below DUMP_TURNS. The source may not have noticed the end of the
-     * last one, so the next must be distinguishable from it. */
+    /* This alternates between 0 and 1 each time a semi-sync dump ends. After a network outage the
+     * source may still run that dump, so the next one gets another lock name, and on MariaDB
+     * another server id. */
     unsigned dump_turn;
 
     struct source_ready *ready;
