@@ -240,13 +240,12 @@ static bool sql_try_lock(struct call *c, const char *call)
 static bool sql_get_locks(struct call *c)
 {
     const char *call = strstr(c->sql, "GET_LOCK(");
-    bool is_select = c->sql[0] == 'S', either = strstr(c->sql, " OR ");
-    bool has_first = sql_try_lock(c, call);
-    if (!has_first && !either) {
+    bool is_select = c->sql[0] == 'S';
+    if (!sql_try_lock(c, call)) {
         return sql_wait_for_lock(c, strtoull(strstr(call, "', ") + 3, nullptr, 10),
                                  is_select ? "-\n0" : "");
     }
-    while (has_first != either && (call = strstr(call + 1, "GET_LOCK("))) {
+    while ((call = strstr(call + 1, "GET_LOCK("))) {
         sql_try_lock(c, call);
     }
     return sql_answer(c, is_select ? "-\n1" : "");
