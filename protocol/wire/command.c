@@ -97,7 +97,9 @@ int command_kill(const struct packet *p, uint32_t *thread_id, struct errmsg *em)
 [[nodiscard]] static int read_short_text(struct cur *c, char *to, size_t size, const char *name,
                                          struct errmsg *em)
 {
-    uint8_t n = cur_u8(c);
+    /* A server sends a length above 250 in three bytes. */
+    size_t n = cur_u8(c);
+    n = n == 0xfc ? cur_u16(c) : n;
     if (cur_left(c) >= n && n >= size) {
         return err_set(em, E_TOOBIG, "Failed to register replica: too long '%s'", name);
     }
@@ -125,7 +127,7 @@ int command_register_slave(const struct packet *p, struct register_slave *r, str
 static void put_short_text(struct buf *b, const char *text)
 {
     size_t n = strnlen(text, 255);
-    buf_u8(b, (uint8_t)n);
+    buf_lenenc(b, n);
     buf_bytes(b, text, n);
 }
 
