@@ -23,7 +23,7 @@
 #include "node/identity/member_tls.h"
 #include "node/monitor/lag.h"
 #include "node/monitor/monitor.h"
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "node/serve/serve.h"
 #include "node/services.h"
 #include "node/source/login_policy.h"
@@ -264,6 +264,9 @@ static void cluster_applied(void *owner, const struct state_effect *effect)
     d->credential_changed |= effect->new_credential &&
                              login_policy_is_source(cluster_state(d->cluster),
                                                     effect->new_credential->address);
+    if (effect->new_file) {
+        monitor_file_began(d->monitor);
+    }
     switch (effect->head.kind) {
     case ENTRY_USER:
     case ENTRY_RECORD:

@@ -221,7 +221,7 @@ static bool set_user_variable(struct sql_call *call)
     return !call->failed;
 }
 
-/* Accepts a session variable that tools set. Its value has no effect here. */
+/* Accepts a session variable that tools set. Only two of them are remembered. */
 static bool set_session_variable(struct sql_call *call, const char *name, enum sql_scope scope)
 {
     const struct sql_variable *variable = sql_variable_find(call, name);
@@ -241,9 +241,13 @@ static bool set_session_variable(struct sql_call *call, const char *name, enum s
     const struct sql_token *after = token->kind == TOKEN_END ? token : token + 1;
     bool bare = token->kind == TOKEN_WORD &&
                 !(after->kind == TOKEN_MARK && strcmp(after->text, "(") == 0);
+    bool is_off = sql_is_word(token, "OFF") || sql_is_word(token, "FALSE") ||
+                  (token->kind == TOKEN_NUMBER && !strcmp(token->text, "0")) ||
+                  (token->kind == TOKEN_STRING && !strcasecmp(token->text, "OFF"));
     if (!call->dry && !strcasecmp(name, "autocommit")) {
-        call->session->autocommit_off = sql_is_word(token, "OFF") || sql_is_word(token, "FALSE") ||
-                                        (token->kind == TOKEN_NUMBER && !strcmp(token->text, "0"));
+        call->session->autocommit_off = is_off;
+    } else if (!call->dry && !strcasecmp(name, "skip_replication")) {
+        call->session->skips_replication = !is_off && !sql_is_word(token, "DEFAULT");
     }
     /* a value like utf8mb4, ON or DEFAULT, maybe in backquotes */
     if (bare || token->kind == TOKEN_QUOTED) {

@@ -14,7 +14,7 @@
 #include "node/compat/compat.h"
 #include "node/compat/handlers.h"
 #include "node/compat/upstream.h"
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "raft/state/settings.h"
 
 #include "protocol/base/mem.h"
@@ -70,7 +70,21 @@ GETTER(connection_id, "%u", call->session->connection_id)
 GETTER(autocommit, "%s", call->session->autocommit_off ? "OFF" : "ON")
 GETTER(have_ssl, "%s", call->session->view->tls ? "YES" : "DISABLED")
 GETTER(socket, "%s", call->control->config->socket)
-GETTER(gtid_mode, "%s", call->session->view->gtids_off ? "OFF" : "ON")
+GETTER(skip_replication, "%s", call->session->skips_replication ? "ON" : "OFF")
+
+/* A leader of version 0.5 does not store the source's answer, and neither does an archive. */
+static void get_gtid_mode(const struct sql_call *call, struct buf *out)
+{
+    const char *told = source_value(call, SOURCE_VARIABLE_gtid_mode);
+    buf_str(out, told ? told : call->session->view->gtids_off ? "OFF" : "ON");
+}
+
+/* For other clusters that follow this node. */
+static void get_applied(const struct sql_call *call, struct buf *out)
+{
+    const char *text = source_applied(&call->session->view->records);
+    buf_str(out, text ? text : "");
+}
 
 /* Reads the checksum algorithm from the newest file that this node serves. The value that the
  * source has now may differ, because it may have been changed since that file was begun. A replica
@@ -290,6 +304,7 @@ static const struct sql_variable variables[] = {
     ASK(gtid_slave_pos, MARIADB, TEXT, get_position),
     SOURCE(gtid_strict_mode, MARIADB, SWITCH, FIXED, "OFF"),
     GET(have_ssl, ANY, TEXT, get_have_ssl),
+    GET(holdfast_applied, MARIADB, TEXT, get_applied),
     SETTINGS(SETTING) GET(holdfast_node_id, ANY, NUMBER, get_node_id),
     ASK(holdfast_source, ANY, TEXT, get_source),
     ASK(holdfast_unlogged, ANY, TEXT, get_unlogged),
@@ -338,7 +353,8 @@ static const struct sql_variable variables[] = {
     GET(server_uuid, MYSQL, TEXT, get_server_uuid),
     CONST(session_track_schema, ANY, SWITCH, SETTABLE, "ON"),
     CONST(session_track_system_variables, ANY, TEXT, SETTABLE, ""),
-    CONST(skip_replication, MARIADB, SWITCH, SETTABLE, "OFF"),
+    VARIABLE(skip_replication, MARIADB, SWITCH, COUNT, .settable = SETTABLE,
+             .get = get_skip_replication),
     ASK(socket, ANY, TEXT, get_socket),
     CONST(sql_auto_is_null, ANY, SWITCH, SETTABLE, "OFF"),
     CONST(sql_big_selects, ANY, SWITCH, SETTABLE, "ON"),

@@ -90,6 +90,8 @@ void monitor_leading(struct monitor *monitor, bool leading);
 void monitor_settings_changed(struct monitor *monitor);
 /* The source has new accounts. It is still the same server, so the results of its checks stay. */
 void monitor_credential_changed(struct monitor *monitor);
+/* The source may have begun the file because its gtid_mode has changed, so the monitor asks. */
+void monitor_file_began(struct monitor *monitor);
 
 void monitor_get_report(const struct monitor *monitor, struct monitor_report *report);
 struct proof_report monitor_get_proof(const struct monitor *monitor);

@@ -5,7 +5,7 @@
  * rollbacks, so it is believed only while the link receives something. */
 #include "node/monitor/monitor_impl.h"
 
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "raft/state/servers.h"
 
 #include <stdlib.h>

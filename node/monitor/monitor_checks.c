@@ -2,7 +2,7 @@
  * other, and logs each result that has changed. */
 #include "node/monitor/monitor_impl.h"
 
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "raft/state/servers.h"
 #include "raft/state/settings.h"
 
@@ -152,10 +152,10 @@ void monitor_begin_check(struct monitor *m)
     m->link_since = link.since_wall;
     m->checking = true;
     monitor_mark_sent(m, MONITOR_CHECK);
-    /* Until the source's variables are stored, nodes answer with defaults. A command that follows
-     * `source protect` would compare a replica's gtid_domain_id with such a default. */
-    if (link.phase == SOURCE_STREAMING && !source_variables_known(&state->records)) {
-        monitor_query(m, SOURCE_VARIABLES_QUERY, first_variables_answered);
+    /* Until the source's variables are stored, nodes answer with defaults or old values. A command
+     * that follows `source protect` would compare a replica's gtid_domain_id with those. */
+    if (link.phase == SOURCE_STREAMING) {
+        monitor_ask_for_variables(m, first_variables_answered);
     } else {
         count_old_dumps(m);
     }

@@ -138,7 +138,9 @@ struct monitor {
     struct wall_time checked_wall;
     struct wall_time link_since; /* since_wall of the link when it was checked last */
     struct monitor_request *requests;
-    uint32_t variables_crc; /* of the last answer to SOURCE_VARIABLES_QUERY */
+    uint32_t variables_crc;        /* of the last answer to SOURCE_VARIABLES_QUERY */
+    struct record gtid_mode_asked; /* is stored with the answer to that query */
+    struct record applied;         /* MariaDB: from the last answer to SOURCE_APPLIED_QUERY */
     /* MySQL: the last gtid_purged of the source of era purged_era; may be NULL */
     struct gtid_set *purged;
     uint64_t purged_era;
@@ -233,6 +235,8 @@ void monitor_send_next_check(struct monitor *m);
 /* ---- monitor_sample.c */
 
 void monitor_begin_sample(struct monitor *m);
+void monitor_ask_for_variables(struct monitor *m, client_answer *answer);
+void monitor_store_variable(struct monitor *m, const struct record *record); /* if it has changed */
 /* Takes the answer to SOURCE_VARIABLES_QUERY, and replicates the values that have changed. */
 void monitor_store_variables(struct monitor *m, const struct result *r);
 /* Takes the answer to source_put_old_dump_query. Returns the id of the newest dump; 0: none. */

@@ -1,14 +1,18 @@
-/* monitor_imported.c: finds the GTIDs that a MySQL source has acquired without logging them, such
- * as those of a dump that sets gtid_purged. No dump of its binlog ever contains them.
+/* monitor_imported.c: finds the GTIDs that a source has acquired without logging them, such as
+ * those of a MySQL dump that sets gtid_purged. No dump of its binlog ever contains them.
  *
  * Happy path: each second the source's gtid_purged is compared with what the cluster holds. If it
  * has more, and the source still has the cluster's newest file afterwards, those GTIDs were in no
  * file. They are proposed as imported (see struct state).
  *
+ * A MariaDB source has such GTIDs in its gtid_slave_pos, and serves a replica that asks for exactly
+ * those. That position is stored once it has stood still for a second.
+ *
  * Failure modes: without that file the GTIDs may be those of transactions that are on their way to
  * the cluster. Then, and if a query fails, the monitor retries a second later. */
 #include "node/monitor/monitor_impl.h"
 
+#include "node/source/source_variables.h"
 #include "protocol/base/crc.h"
 
 #include <string.h>
@@ -56,9 +60,25 @@ static void purged_answered(void *owner, int status, const struct result *r)
     monitor_next_step(m);
 }
 
+static void applied_answered(void *owner, int status, const struct result *r)
+{
+    struct monitor *m = owner;
+    struct record before = m->applied;
+    if (!status && source_applied_read(r, &m->applied) &&
+        !strcmp(before.variable.value, m->applied.variable.value)) {
+        monitor_store_variable(m, &m->applied);
+    }
+    monitor_next_step(m);
+}
+
 void monitor_look_for_imported(struct monitor *m)
 {
-    if (m->client && client_idle(m->client) && client_dialect(m->client).has_gtid_sets) {
+    if (!m->client || !client_idle(m->client)) {
+        return;
+    }
+    if (client_dialect(m->client).has_gtid_sets) {
         monitor_query(m, "SELECT @@GLOBAL.server_uuid, @@GLOBAL.gtid_purged", purged_answered);
+    } else if (!m->load.is_node) {
+        monitor_query(m, SOURCE_APPLIED_QUERY, applied_answered);
     }
 }

@@ -10,7 +10,7 @@
  * earlier leader has an account for another host. */
 #include "node/monitor/monitor_impl.h"
 
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "protocol/base/crc.h"
 #include "protocol/base/mem.h"
 #include "raft/state/servers.h"
@@ -39,6 +39,22 @@ static uint32_t checksum_of_values(const struct result *r)
     return crc;
 }
 
+void monitor_ask_for_variables(struct monitor *m, client_answer *answer)
+{
+    const struct state *state = cluster_state(m->cluster);
+    const struct state_era *era = state_era(state);
+    m->gtid_mode_asked = era && era->origin.flavour == FLAVOUR_MYSQL ? source_gtid_mode_asked(state)
+                                                                     : (struct record){};
+    monitor_query(m, SOURCE_VARIABLES_QUERY, answer);
+}
+
+void monitor_store_variable(struct monitor *m, const struct record *record)
+{
+    if (source_variable_is_new(&cluster_state(m->cluster)->records, record)) {
+        monitor_propose_record(m, record);
+    }
+}
+
 void monitor_store_variables(struct monitor *m, const struct result *r)
 {
     struct record change;
@@ -46,6 +62,9 @@ void monitor_store_variables(struct monitor *m, const struct result *r)
     while (r->nrows &&
            source_variables_changed(&cluster_state(m->cluster)->records, r, &at, &change)) {
         monitor_propose_record(m, &change);
+    }
+    if (r->nrows && m->gtid_mode_asked.kind == RECORD_VARIABLE) {
+        monitor_store_variable(m, &m->gtid_mode_asked);
     }
 }
 
@@ -65,8 +84,8 @@ static void variables_answered(void *owner, int status, const struct result *r)
         monitor_note_variables(m, r);
         monitor_store_variables(m, r);
     }
-    monitor_next_step(m);
     monitor_look_for_imported(m);
+    monitor_next_step(m);
 }
 
 /* ---- abandoned dumps that the source still runs ---- */
@@ -97,7 +116,7 @@ static void old_dumps_answered(void *owner, int status, const struct result *r)
         return;
     }
     if (!newest || newest == m->killed_dump) {
-        monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
+        monitor_ask_for_variables(m, variables_answered);
         return;
     }
     LOCAL_STR(sql) = mem_printf("KILL %" PRIu64, newest);
@@ -119,7 +138,15 @@ static void query_variables(struct monitor *m)
         monitor_query(m, buf_cstr(&old_dump), old_dumps_answered);
     } else {
         m->old_dumps = 0;
-        monitor_query(m, SOURCE_VARIABLES_QUERY, variables_answered);
+        monitor_ask_for_variables(m, variables_answered);
+    }
+}
+
+void monitor_file_began(struct monitor *m)
+{
+    if (m->client && client_idle(m->client) && monitor_link_streams(m) &&
+        !monitor_link(m).catching_up && !m->proposals && client_dialect(m->client).has_gtid_sets) {
+        monitor_ask_for_variables(m, variables_answered);
     }
 }
 

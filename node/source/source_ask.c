@@ -8,6 +8,7 @@
  * row says that this error means "no". */
 #include "node/source/source_impl.h"
 #include "node/source/login_policy.h"
+#include "node/source/source_variables.h"
 #include "protocol/dialect/dialect.h"
 #include "raft/state/settings.h"
 
@@ -61,6 +62,8 @@ enum source_fact {
     PURGED_GTIDS,
     UNLOGGED_GTIDS,
     REPLICA_POSITION,
+    APPLIED_STARTS,
+    UPSTREAM_STARTS,
     LOG_SLAVE_UPDATES,
     READ_ONLY
 };
@@ -355,6 +358,11 @@ static bool serves_an_era(const struct source *s)
     return s->peer.node_era != 0;
 }
 
+static bool is_server(const struct source *s)
+{
+    return !serves_an_era(s);
+}
+
 static bool serves_a_new_era(const struct source *s)
 {
     return serves_an_era(s) && source_is_another(s);
@@ -432,7 +440,12 @@ static void take_fact(struct source *s, enum source_fact fact)
         peer->semi_sync_on = !strcmp(value, "1") || !strcmp(value, "ON");
         break;
     case START_FILE: snprintf(peer->start_file, sizeof peer->start_file, "%s", value); break;
-    case GTID_MODE: snprintf(peer->gtid_mode, sizeof peer->gtid_mode, "%.31s", value); break;
+    case GTID_MODE:
+        snprintf(peer->gtid_mode, sizeof peer->gtid_mode, "%.31s", value);
+        peer->for_replicas = source_variable_record(SOURCE_VARIABLE_gtid_mode, value);
+        break;
+    case APPLIED_STARTS: (void)source_applied_read(&s->result, &peer->for_replicas); break;
+    case UPSTREAM_STARTS: peer->for_replicas = source_applied_record(value); break;
     case EXECUTED_GTIDS: take_gtids(s, &peer->has); break;
     case OWNED_GTIDS: take_owned_gtids(s); break;
     case PURGED_GTIDS: take_gtids(s, &peer->purged); break;
@@ -522,7 +535,10 @@ static const struct source_query source_queries[] = {
     {FOR_MARIADB, nullptr, build_connect_state, needs_gtid_start, NO_FACT, 0},
     {FOR_MARIADB, "SET @slave_gtid_strict_mode=1", nullptr, needs_gtid_start, NO_FACT, 0},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_purged", nullptr, is_first_dump, PURGED_GTIDS, ANY_ERROR},
-    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", nullptr, source_is_another, GTID_MODE, 1193},
+    {FOR_MYSQL, "SELECT @@GLOBAL.gtid_mode", nullptr, nullptr, GTID_MODE, 1193},
+    {FOR_MARIADB, SOURCE_APPLIED_QUERY, nullptr, is_server, APPLIED_STARTS, ANY_ERROR},
+    {FOR_MARIADB, "SELECT @@GLOBAL.holdfast_applied", nullptr, serves_an_era, UPSTREAM_STARTS,
+     ANY_ERROR},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_executed", nullptr, source_is_another, EXECUTED_GTIDS, 1193},
     {FOR_MYSQL, "SELECT @@GLOBAL.gtid_owned", nullptr, may_have_waiting_gtids, OWNED_GTIDS,
      ANY_ERROR},

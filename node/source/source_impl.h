@@ -119,6 +119,9 @@ struct source_peer {
     uint64_t end_position;
     uint64_t behind; /* bytes from the end of our copy to end_file:end_position */
     /* The rest is only asked if the source is another server than before. */
+    /* What a node must know before it serves this source's events: its gtid_mode, or its own
+     * position as a replica (source_variables.h). It is stored ahead of them. */
+    struct record for_replicas;
     char gtid_mode[32]; /* MySQL; "" if the server has none */
     /* the GTIDs that the source has executed; MariaDB: its gtid_binlog_state */
     struct gtid_set *has;

@@ -25,6 +25,7 @@
  * proposed are forgotten, and the next connection begins at the committed end. While too much is
  * uncommitted, the socket is not read. */
 #include "node/source/source_impl.h"
+#include "node/source/source_variables.h"
 
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
@@ -581,6 +582,10 @@ void source_stream_begin(struct source *s)
     s->status.behind = s->peer.behind;
     s->was_far_behind = s->peer.behind > SOURCE_NEARLY_CAUGHT_UP;
     note_unprotected(s);
+    if (s->peer.for_replicas.kind == RECORD_VARIABLE &&
+        source_variable_is_new(&cluster_state(s->cluster)->records, &s->peer.for_replicas)) {
+        cluster_propose_record(s->cluster, &s->peer.for_replicas, nullptr, nullptr);
+    }
     const struct state_file *held = state_file(cluster_state(s->cluster));
     if (held && held->era == s->era) { /* as the dump request does for semi-sync */
         source_stream_feed(s, held->name, s->batch.boundary);

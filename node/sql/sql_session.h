@@ -67,6 +67,7 @@ struct sql_session {
     struct audit_author author; /* read it with sql_session_author */
     bool greeted_without_files; /* so the version in the greeting was made up */
     bool autocommit_off;        /* it is only reported back: MariaDB's driver relies on that */
+    bool skips_replication;     /* MariaDB: its dump leaves out the events with that flag */
     bool is_percona_toolkit;    /* the client seems to be: see node/compat/tool_refusals.c */
     /* values that the loop has sent for the statement that runs now; NULL: none */
     const struct sql_vars *loop_values;

@@ -24,7 +24,7 @@ struct view {
     bool names_ignore_case;           /* the source has lower_case_table_names */
     size_t n_users;
     struct user_account *users __attribute__((counted_by(n_users)));
-    struct records records; /* for the source's variables, see node/monitor/source_variables.h */
+    struct records records; /* for the source's variables, see node/source/source_variables.h */
     /* GTIDs that rewinds have cut from old sources, as text for gtid_find_cut; NULL: none */
     char *cuts;
     struct tls_ctx *tls; /* holds a reference; NULL: TLS is not offered */

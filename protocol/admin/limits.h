@@ -48,6 +48,8 @@ enum limit_unit {
     L(SESSIONS_MAX, 20000, COUNT, "clients of one node", "another login is refused; see `max_connections`") \
     L(RELAY_LAG_S, 30, SECONDS, "the wait of a relayed read for its replica to catch up", "the client's connection ends with an error, and the next one prefers another server") \
     L(HOLD_READERS_MAX, 64, COUNT, "readers for which one account holds files", "further readers get no hold, and `hold_at_risk` says so") \
+    L(UNSERVED_MAX, 16, COUNT, "replicas of one node that `replica_not_served` names", "the one that was seen longest ago is dropped") \
+    L(SOURCE_APPLIED_SIZE, 256, TEXT, "the `gtid_slave_pos` of a MariaDB source, about twice", "in the remaining domains, a replica at that position is served only if the binlog has it") /* FORMAT */ \
     L(DEPARTED_MAX, 256, COUNT, "disconnected replicas that a node remembers for `replica_grace`", "the oldest is forgotten, and its files may be purged") \
     L(REPLICA_METRICS_MAX, 200, COUNT, "replicas of one node with metrics of their own", "the others are only in `holdfast server list`") \
     /* statements and GTID sets; 500 UUIDs with three intervals each are 44 kB of text */ \

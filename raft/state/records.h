@@ -115,7 +115,7 @@ struct record_events_part {
     char list[EVENTS_PART_SIZE];
 };
 
-/* A variable that says how the source writes its binlog: see node/monitor/source_variables.h. */
+/* A variable that says how the source writes its binlog: see node/source/source_variables.h. */
 struct record_variable {
     char name[64];
     bool exists; /* the source has this variable */

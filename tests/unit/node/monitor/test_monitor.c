@@ -9,7 +9,7 @@
 #include "node/monitor/lag.h"
 #include "node/monitor/loss.h"
 #include "node/monitor/monitor.h"
-#include "node/monitor/source_variables.h"
+#include "node/source/source_variables.h"
 #include "node/monitor/verdict.h"
 #include "protocol/wire/auth_server.h"
 #include "protocol/base/check.h"
