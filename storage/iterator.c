@@ -402,7 +402,12 @@ void iterator_jump(struct iterator *r)
         /* iterators may read up to here; iterator_find_readable sets the real limit */
         r->limit = r->at;
     }
+    size_t awaited = r->n_unreached;
     iterator_drop_reached(r, r->jump_state);
+    if (r->left_out && r->jump_state) {
+        (void)gtid_set_union(r->left_out, r->jump_state);
+        r->reaches = r->n_unreached < awaited;
+    }
     forget_jump(r);
 }
 
@@ -520,6 +525,9 @@ int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev, bo
     if (where == TXN_END && r->leaving_out) {
         r->leaving_out = false;
         iterator_note_skipped(r);
+        if (r->left_out) {
+            (void)gtid_set_add(r->left_out, &r->txn.gtid);
+        }
     } else if (where == TXN_END && wanted && r->have && r->txn.gtid.flavour == FLAVOUR_MYSQL) {
         rv = gtid_set_add(r->have, &r->txn.gtid);
         return rv ? err_set(em, rv, "the replica's GTID set has too many parts") : 0;
@@ -531,6 +539,9 @@ int iterator_next(struct iterator *r, struct iterator_event *ev, struct errmsg *
 {
     bool show = false;
     r->rest.left = 0;
+    if (r->left_out) {
+        gtid_set_clear(r->left_out);
+    }
     while (!show) {
         int rv = iterator_find_readable(r, em);
         if (rv == 1) {
@@ -541,7 +552,19 @@ int iterator_next(struct iterator *r, struct iterator_event *ev, struct errmsg *
         if (rv < 0) {
             return rv;
         }
+        if (r->left_out && r->skipped) {
+            *ev = (struct iterator_event){.era = r->file->era,
+                                          .file = r->file->name,
+                                          .start = r->at,
+                                          .end = r->at,
+                                          .left_out = r->left_out,
+                                          .reaches = r->reaches};
+            r->skipped = r->reaches = false;
+            return 1;
+        }
     }
+    ev->reaches = r->reaches;
+    r->reaches = false;
     ev->new_file = !r->shown;
     r->shown = true;
     if (r->skipped) {
@@ -558,9 +581,24 @@ const struct gtid *iterator_missing_gtid(const struct iterator *r)
     return &r->asked;
 }
 
-void iterator_be_strict(struct iterator *r)
+void iterator_report_left_out(struct iterator *r)
 {
-    r->strict = true;
+    r->left_out = gtid_set_new(FLAVOUR_MARIADB);
+}
+
+enum iterator_misreading iterator_misread(struct iterator *r, uint64_t offset)
+{
+    constexpr uint32_t SERVER_EVENT_MAX = 1 << 30;
+    const uint8_t *header;
+    if (offset >= r->limit || r->limit - offset < EVENT_HEADER_SIZE) {
+        return MISREAD_TRUNCATED;
+    }
+    uint32_t size = iterator_bytes(r, offset, EVENT_HEADER_SIZE, &header, nullptr)
+                        ? 0
+                        : event_size(header);
+    return size > SERVER_EVENT_MAX    ? MISREAD_TOO_LARGE
+           : size > r->limit - offset ? MISREAD_TRUNCATED
+                                      : MISREAD_BOGUS;
 }
 
 bool iterator_take_skipped(struct iterator *r, const char **file, uint64_t *end)

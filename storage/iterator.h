@@ -9,7 +9,7 @@
 #define HOLDFAST_ITERATOR_H
 
 #include "protocol/binlog/event.h"
-#include "protocol/binlog/gtid.h"
+#include "protocol/binlog/gtid_start.h"
 #include "storage/fileset.h"
 
 struct iterator;
@@ -33,8 +33,8 @@ constexpr int ITERATOR_ERA_END = E_CLOSED;
 /* MariaDB: the replica's GTID is not in the log, which has higher numbers of its domain. See
  * iterator_missing_gtid. */
 constexpr int ITERATOR_DIVERGED = E_CONTRADICTION;
-/* MariaDB, strict mode: the log has lower and higher numbers than the replica's GTID, but not
- * that GTID. */
+/* MariaDB, strict mode: the log has a higher number of the server that wrote the replica's GTID,
+ * but not that GTID. */
 constexpr int ITERATOR_HOLE = E_EXISTS;
 /* MariaDB: the replica's position lacks a domain that the source's binlog does not show, so it
  * does not tell whether the replica has that domain's transactions. */
@@ -66,6 +66,12 @@ struct iterator_event {
     bool skipped;
     char skipped_file[STORE_NAME_SIZE];
     uint64_t skipped_end;
+    /* Only after iterator_report_left_out. If this is not NULL, there is no event: these
+     * transactions were left out, and end at `end`. It is valid as long as `bytes` would be. */
+    const struct gtid_set *left_out;
+    /* With those transactions, or with this GTID event, a domain has come to the replica's
+     * position. */
+    bool reaches;
 };
 
 /* When new_file is set, the replica must first get a fake ROTATE to (file, start). If the event is
@@ -122,9 +128,27 @@ bool iterator_has_all_before(void *arg, const struct gtid_set *before);
 [[nodiscard]] int iterator_gtids_at(struct store_sub *sub, const char *file, uint64_t position,
                                     struct gtid_set **state, struct errmsg *em);
 
-/* Call this directly after iterator_open_gtid, for MariaDB's strict mode: a missing number at the
- * replica's position is then an error. */
-void iterator_be_strict(struct iterator *iterator);
+/* The next three are for MariaDB. Call them directly after iterator_open_gtid. */
+
+/* In strict mode, a missing number at the replica's position is an error. Without `at_the_start`,
+ * it is one only after a lower number of the same server; pass false if the source's own position
+ * as a replica is unknown. */
+void iterator_be_strict(struct iterator *iterator, bool at_the_start);
+/* Says how the source treats the replica's GTID in this domain; by default, it has logged it. */
+void iterator_set_start(struct iterator *iterator, uint32_t domain, enum gtid_start start);
+/* From now on iterator_next reports what it leaves out with `left_out`, instead of `skipped`. */
+void iterator_report_left_out(struct iterator *iterator);
+
+/* MariaDB: does the iterator still look for a GTID that should be in the log? */
+bool iterator_awaits_position(const struct iterator *iterator);
+/* MariaDB: returns a GTID of the replica that has not come, although the iterator has left out
+ * transactions of its domain with numbers as high. NULL: there is none. */
+const struct gtid *iterator_passed_gtid(const struct iterator *iterator);
+
+/* After ITERATOR_BAD_POSITION: what a server reports that takes the bytes at this offset for an
+ * event. `iterator` is open in the same file, and has returned its format description. */
+enum iterator_misreading { MISREAD_BOGUS, MISREAD_TOO_LARGE, MISREAD_TRUNCATED };
+enum iterator_misreading iterator_misread(struct iterator *iterator, uint64_t offset);
 
 /* From now on the iterator returns an event with rows, statements or data as soon as its beginning
  * is read, if the event has more than `size` bytes. The caller gets the rest in pieces with

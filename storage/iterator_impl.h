@@ -22,6 +22,7 @@ struct awaited {
     /* The era's source had applied `gtid` but never wrote it to its binlog, so the iterator cannot
      * come to it. The replica lacks everything with a higher number in the domain. */
     bool unlogged;
+    enum gtid_start start;
     bool prior; /* the iterator has passed lower numbers of the server that wrote `gtid` */
     /* The iterator has passed the same or higher numbers of the domain, so the replica may have
      * diverged. */
@@ -63,7 +64,10 @@ struct iterator {
      * domain */
     struct awaited *unreached;
     size_t n_unreached;
-    bool strict, hole;
+    bool strict, strict_at_start, hole;
+    /* see iterator_report_left_out; NULL: it was not called */
+    struct gtid_set *left_out;
+    bool reaches; /* a domain has come to the replica's position, and the caller was not told yet */
     struct gtid asked; /* the replica's GTID that an error is about; see iterator_missing_gtid */
     /* A place in the file to jump to. By GTID: the replica has all transactions before it. Offset
      * 0: none. */

@@ -29,6 +29,7 @@ void iterator_close(struct iterator *r)
         buf_free(&r->fde);
         gtid_set_free(r->have);
         gtid_set_free(r->held);
+        gtid_set_free(r->left_out);
         gtid_set_free(r->run_gtids);
         buf_free(&r->run_sizes);
         buf_free(&r->others.parts);
@@ -258,52 +259,96 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
            !gtid_set_subset(known, before);
 }
 
-/* MariaDB: refuses a position that lacks only domains which the source's binlog did not show at
+/* Gives the GTIDs that the cluster had before the era of this file; NULL in the first era. */
+[[nodiscard]] static int load_held_at(const struct filelist *files, size_t at,
+                                      struct gtid_set **held, struct errmsg *em)
+{
+    struct filelist_file file;
+    filelist_get(files, at, &file);
+    return file.era > 1 && filelist_find_era(files, file.era, &at)
+               ? filelist_before(files, at, held, em)
+               : 0;
+}
+
+/* MariaDB ignores the replica's GTID in a domain that it has deleted. This removes such a GTID from
+ * `have`, unless the log still has all that follows it. */
+[[nodiscard]] static int forget_deleted_domains(const struct filelist *files, size_t visible,
+                                                struct gtid_set *have, struct errmsg *em)
+{
+    LOCAL_GTIDS(newest) = nullptr;
+    LOCAL_GTIDS(held) = nullptr;
+    LOCAL_GTIDS(purged) = nullptr;
+    LOCAL_GTIDS(ignored) = gtid_set_new(FLAVOUR_MARIADB);
+    struct gtid asked, last;
+    int rv = filelist_before(files, visible - 1, &newest, em);
+    rv = rv ? rv : load_held_at(files, visible - 1, &held, em);
+    rv = rv ? rv : filelist_before(files, filelist_after_gap(files), &purged, em);
+    for (size_t at = 0; !rv && purged && gtid_set_next(have, &at, &asked, nullptr);) {
+        if (iterator_domain_is_deleted(held, newest, asked.domain) &&
+            gtid_set_contains(purged, &asked) && gtid_set_newest(purged, asked.domain, &last) &&
+            !gtid_equal(&asked, &last)) {
+            rv = gtid_set_add(ignored, &asked);
+        }
+    }
+    return rv ? rv : gtid_set_subtract(have, ignored);
+}
+
+/* MariaDB: deals with a position that lacks only domains which the source's binlog did not show at
  * that place, because the source had deleted them, or had applied them without logging them.
  *
  * Example: the source deletes domain 7, which ended at 7-1-9. A replica is then built from a dump,
  * at position 0-1-50. It has the rows of domain 7, and must not get 7-1-1 to 7-1-9 again.
  *
+ * The source would serve such a replica. So this adds the end of a deleted domain to `have`, if the
+ * replica has a transaction from after the deletion, or if the log no longer has the domain's
+ * beginning. Otherwise the replica may just lag, and is refused.
+ *
  * `is_inside`: look at the file that has the replica's last transaction. Otherwise look at the file
  * with which it would go on. Only a deleted domain counts there: a replica without a transaction of
  * a new source may just lag. */
-[[nodiscard]] static int refuse_hidden_domains(const struct filelist *files, size_t visible,
-                                               const struct gtid_set *have, bool is_inside,
-                                               struct errmsg *em)
+[[nodiscard]] static int add_hidden_domains(const struct filelist *files, size_t visible,
+                                            struct gtid_set *have, bool is_inside,
+                                            struct errmsg *em)
 {
     LOCAL_GTIDS(before) = nullptr;
     LOCAL_GTIDS(held) = nullptr;
-    struct filelist_file file;
+    LOCAL_GTIDS(purged) = nullptr;
+    LOCAL_GTIDS(deleted) = gtid_set_new(FLAVOUR_MARIADB);
     size_t at;
     int rv = filelist_search(files, visible,
-                             is_inside ? has_more_of_own_domains : has_own_domains_before,
-                             (void *)have, &at, em);
+                             is_inside ? has_more_of_own_domains : has_own_domains_before, have,
+                             &at, em);
     rv = rv ? rv : filelist_before(files, at, &before, em);
-    if (rv || iterator_has_all_before((void *)have, before)) {
+    if (rv || iterator_has_all_before(have, before)) {
         return rv == E_NOTFOUND ? 0 : rv;
     }
-    filelist_get(files, at, &file);
-    if (file.era > 1 && filelist_find_era(files, file.era, &at) &&
-        (rv = filelist_before(files, at, &held, em))) {
+    rv = load_held_at(files, at, &held, em);
+    rv = rv ? rv : filelist_before(files, filelist_after_gap(files), &purged, em);
+    if (rv) {
         return rv;
     }
     char name[GTID_TEXT_SIZE] = "";
-    struct gtid last, own;
+    struct gtid last, other;
     bool newest;
     for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
-        if (newest && !gtid_set_newest(have, last.domain, &own)) {
-            if (!iterator_domain_is_deleted(held, before, last.domain) &&
-                !(is_inside && gtid_unlogged_in(before, last.domain))) {
-                return 0;
-            }
+        if (!newest || gtid_set_newest(have, last.domain, &other)) {
+            continue;
+        }
+        bool is_deleted = iterator_domain_is_deleted(held, before, last.domain);
+        if (is_deleted && (is_inside || (purged && gtid_set_newest(purged, last.domain, &other)))) {
+            (void)gtid_set_add(deleted, &last);
+        } else if (is_deleted || (is_inside && gtid_unlogged_in(before, last.domain))) {
             gtid_text(&last, name, sizeof name);
+        } else {
+            return 0;
         }
     }
-    return err_set(em, ITERATOR_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name);
+    return name[0] ? err_set(em, ITERATOR_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name)
+                   : gtid_set_union(have, deleted);
 }
 
-/* Finds the newest visible file before which the replica lacks nothing. */
-[[nodiscard]] static int find_start_file(struct store_sub *sub, const struct gtid_set *have,
+/* Finds the newest visible file before which the replica lacks nothing. May change `have`. */
+[[nodiscard]] static int find_start_file(struct store_sub *sub, struct gtid_set *have,
                                          struct fileset_entry *entry, struct errmsg *em)
 {
     const struct fileset_entry *end;
@@ -317,10 +362,11 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
     size_t visible = (size_t)(end->file->ordinal - sub->fileset->first) + 1;
     int rv = 0;
     if (gtid_set_flavour(have) == FLAVOUR_MARIADB) {
-        rv = refuse_hidden_domains(files, visible, have, true, em);
-        rv = rv ? rv : refuse_hidden_domains(files, visible, have, false, em);
+        rv = forget_deleted_domains(files, visible, have, em);
+        rv = rv ? rv : add_hidden_domains(files, visible, have, true, em);
+        rv = rv ? rv : add_hidden_domains(files, visible, have, false, em);
     }
-    rv = rv ? rv : filelist_search(files, visible, iterator_has_all_before, (void *)have, &at, em);
+    rv = rv ? rv : filelist_search(files, visible, iterator_has_all_before, have, &at, em);
     if (rv == E_NOTFOUND ||
         (!rv && fileset_place(sub->fileset, sub->fileset->first + at) == FILE_LOST)) {
         filelist_get(files, filelist_after_gap(files), &oldest);
@@ -341,8 +387,9 @@ int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struc
     int rv;
     r->by_gtid = true;
     r->have = mariadb ? nullptr : gtid_set_copy(have);
+    LOCAL_GTIDS(position) = mariadb ? gtid_set_copy(have) : nullptr;
     do {
-        rv = find_start_file(sub, have, &entry, em);
+        rv = find_start_file(sub, mariadb ? position : r->have, &entry, em);
         if (rv) {
             iterator_close(r);
             return rv;
@@ -352,7 +399,7 @@ int iterator_open_gtid(struct store_sub *sub, const struct gtid_set *have, struc
     } while (rv == ITERATOR_PURGED);
     if (!rv && mariadb) {
         r->arriving = r->file->era > 1;
-        iterator_await(r, have);
+        iterator_await(r, position);
     }
     if (!rv && !r->arriving) {
         rv = iterator_find_jump(r, em);

@@ -15,8 +15,8 @@
  * the replica's tables by those of the dump.
  *
  * Failure modes: the GTID never appears, although the log has higher numbers of its domain. Then
- * the replica has diverged (ITERATOR_DIVERGED). With gtid_strict_mode, a number that is missing
- * between two others is an error too (ITERATOR_HOLE). */
+ * the replica has diverged (ITERATOR_DIVERGED). With gtid_strict_mode, it is an error too if the
+ * log skips that number (ITERATOR_HOLE). protocol/binlog/gtid_start.h has the exceptions. */
 #include "storage/iterator_impl.h"
 
 #include "protocol/base/mem.h"
@@ -193,6 +193,15 @@ static bool is_written_by_new_source(const struct iterator *r, const struct gtid
            gtid->server == format.server_id;
 }
 
+/* The log skips the number of the replica's GTID. A GTID of an older era may just be missing from
+ * the binlog of this era's source. */
+static bool is_hole(const struct iterator *r, const struct awaited *a)
+{
+    bool is_of_older_era = r->held && gtid_set_contains(r->held, &a->gtid);
+    return r->strict && !a->unlogged && a->start != GTID_START_APPLIED &&
+           (a->prior || (r->strict_at_start && !is_of_older_era));
+}
+
 bool iterator_position_has(struct iterator *r, const struct gtid *gtid)
 {
     if (r->arriving) {
@@ -210,7 +219,8 @@ bool iterator_position_has(struct iterator *r, const struct gtid *gtid)
         /* This is the replica's own GTID, or a later one because the log skips that number. In the
          * second case the replica lacks this transaction. */
         bool same = gtid->gno == a->gtid.gno;
-        r->hole = !same && !a->unlogged && a->prior && r->strict;
+        r->hole = !same && is_hole(r, a);
+        r->reaches = true;
         r->asked = a->gtid;
         r->unreached[i] = r->unreached[--r->n_unreached];
         return same;
@@ -246,7 +256,9 @@ int iterator_position_diverged(struct iterator *r, struct errmsg *em)
 {
     char text[GTID_TEXT_SIZE];
     for (size_t i = 0; i < r->n_unreached; i++) {
-        if (r->unreached[i].passed) {
+        enum gtid_start start = r->unreached[i].start;
+        if (r->unreached[i].passed && start != GTID_START_DUPLICATE &&
+            start != GTID_START_AFTER_END) {
             r->asked = r->unreached[i].gtid;
             gtid_text(&r->asked, text, sizeof text);
             return err_set(em, ITERATOR_DIVERGED,
@@ -254,4 +266,46 @@ int iterator_position_diverged(struct iterator *r, struct errmsg *em)
         }
     }
     return 0;
+}
+
+void iterator_be_strict(struct iterator *r, bool at_the_start)
+{
+    r->strict = true;
+    r->strict_at_start = at_the_start;
+}
+
+void iterator_set_start(struct iterator *r, uint32_t domain, enum gtid_start start)
+{
+    for (size_t i = 0; i < r->n_unreached; i++) {
+        if (r->unreached[i].gtid.domain == domain) {
+            r->unreached[i].start = start;
+        }
+    }
+}
+
+bool iterator_awaits_position(const struct iterator *r)
+{
+    for (size_t i = 0; i < r->n_unreached; i++) {
+        const struct awaited *a = &r->unreached[i];
+        struct gtid newest;
+        /* The head of the file is read only after its format description. */
+        bool is_in_head = r->arriving && r->file->state_before &&
+                          gtid_set_newest(r->file->state_before, a->gtid.domain, &newest) &&
+                          gtid_equal(&newest, &a->gtid);
+        if (!a->unlogged && !is_in_head && a->start != GTID_START_APPLIED &&
+            a->start != GTID_START_FOREIGN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const struct gtid *iterator_passed_gtid(const struct iterator *r)
+{
+    for (size_t i = 0; i < r->n_unreached; i++) {
+        if (r->unreached[i].passed && r->unreached[i].start != GTID_START_AFTER_END) {
+            return &r->unreached[i].gtid;
+        }
+    }
+    return nullptr;
 }

@@ -19,7 +19,7 @@
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
 #include "protocol/base/mutation.h"
-#include "protocol/binlog/gtid.h"
+#include "protocol/binlog/gtid_start.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -40,13 +40,13 @@ struct errant {
 
 /* Happy path: the leader takes away what the cluster holds, and asks the source about the rest. A
  * transaction that the source lacks, too, is errant in two cases:
- * - the cluster holds other transactions with the same server_uuid (MariaDB: the same domain)
+ * - the cluster holds other transactions with the same server_uuid
  * - it has the server_uuid of the replica itself
  * Other transactions may come from a second source of the replica, which is allowed.
  *
- * The replica is refused if the source itself would refuse it. MariaDB does so for any errant
- * position in a domain that it knows; MySQL only for GTIDs with its own server_uuid. A replica with
- * transactions that a rewind has cut is refused, too.
+ * The replica is refused if the source itself would refuse it. For MariaDB, only such GTIDs count
+ * as errant (protocol/binlog/gtid_start.h). MySQL refuses only GTIDs with its own server_uuid. A
+ * replica with transactions that a rewind has cut is refused, too.
  *
  * An errant replica raises an alarm on all nodes. The alarm is shown until an operator acknowledges
  * it, or until the replica has no errant transaction any more. The verdict waits until the alarm's
@@ -92,6 +92,7 @@ static void judge_end(struct judge_run *c, const char *unknown)
         c->done(c->arg, &verdict);
     }
     gtid_set_free(c->what.set);
+    gtid_set_free(c->what.until);
     mem_free(c);
 }
 
@@ -101,28 +102,45 @@ static void judge_end(struct judge_run *c, const char *unknown)
 static bool add_transactions_of(const char *uuid, const struct gtid_set *all,
                                 struct gtid_set *errant)
 {
-    char one[UUID_TEXT_SIZE + 2];
-    LOCAL_GTIDS(mine) = gtid_set_new(FLAVOUR_MYSQL);
-    LOCAL_GTIDS(own) = gtid_set_copy(all);
-    snprintf(one, sizeof one, "%s:1", uuid);
-    if (gtid_set_parse(mine, one, strlen(one), nullptr) || gtid_set_keep_related(own, mine)) {
-        return false;
-    }
+    LOCAL_GTIDS(own) = gtid_set_of_uuid(all, uuid);
     (void)gtid_set_union(errant, own);
     return !gtid_set_is_empty(own);
+}
+
+/* Returns the GTIDs of a MariaDB position for which the source would refuse the replica. A source
+ * that has applied a domain without logging it would do so only at its first transaction there. */
+static struct gtid_set *find_refused(const struct gtid_set *position, const struct judge_case *what,
+                                     const struct judge_facts *facts)
+{
+    struct gtid_set *refused = gtid_set_new(FLAVOUR_MARIADB);
+    LOCAL_GTIDS(cut) = gtid_find_cut(facts->cuts, position);
+    struct gtid gtid, applied;
+    for (size_t at = 0; gtid_set_next(position, &at, &gtid, nullptr);) {
+        enum gtid_start start = gtid_start_of(&gtid, facts->has, what->until, false);
+        bool has_applied = facts->applied && gtid_set_newest(facts->applied, gtid.domain, &applied);
+        bool is_hidden = start == GTID_START_FOREIGN && has_applied &&
+                         gtid_set_newest(facts->held, gtid.domain, &(struct gtid){});
+        if ((cut && gtid_set_contains(cut, &gtid)) ||
+            (!(has_applied && gtid_equal(&applied, &gtid)) &&
+             (start == GTID_START_UNKNOWN || is_hidden))) {
+            (void)gtid_set_add(refused, &gtid);
+        }
+    }
+    return refused;
 }
 
 struct gtid_set *judge_errant(const struct judge_case *what, const struct judge_facts *facts,
                               bool *refused)
 {
-    LOCAL_GTIDS(left) = gtid_lacking(what->set, facts->has, facts->applied);
+    LOCAL_GTIDS(left) = gtid_lacking(what->set, facts->has, nullptr);
     (void)gtid_set_subtract(left, facts->held);
-    struct gtid_set *errant = gtid_set_copy(left);
-    (void)gtid_set_keep_related(errant, facts->held);
-    if (gtid_set_flavour(errant) == FLAVOUR_MARIADB) {
+    if (gtid_set_flavour(left) == FLAVOUR_MARIADB) {
+        struct gtid_set *errant = find_refused(left, what, facts);
         *refused = !gtid_set_is_empty(errant);
         return errant;
     }
+    struct gtid_set *errant = gtid_set_copy(left);
+    (void)gtid_set_keep_related(errant, facts->held);
     LOCAL_GTIDS(cut) = gtid_find_cut(facts->cuts, left);
     if (cut) {
         (void)gtid_set_union(errant, cut);
@@ -291,6 +309,7 @@ static void judge_here(struct control *control, const struct judge_case *what, j
     struct judge_run *c = MEM_NEW(struct judge_run, .control = control, .what = *what, .done = done,
                                   .arg = arg);
     c->what.set = gtid_set_copy(what->set);
+    c->what.until = what->until ? gtid_set_copy(what->until) : nullptr;
     if (!held || !cluster_leading(control->cluster)) {
         judge_end(c, "this node is not the leader, or the cluster holds no transactions yet");
         return;
@@ -383,7 +402,7 @@ static void leader_judged(void *arg, int status, struct cur *answer)
     mem_free(q);
 }
 
-/* Judges the replica here if this node leads, or else asks the leader. what->set still belongs to
+/* Judges the replica here if this node leads, or else asks the leader. The sets still belong to
  * the caller. */
 static void judge_replica(struct control *control, const struct judge_case *what, judge_done *done,
                           void *arg)
@@ -398,6 +417,9 @@ static void judge_replica(struct control *control, const struct judge_case *what
     buf_lenenc_str(&b, what->name);
     buf_lenenc_str(&b, what->uuid);
     put_gtid_set(&b, what->set);
+    if (what->until) { /* a leader of version 0.5 does not answer then */
+        put_gtid_set(&b, what->until);
+    }
     cluster_ask(control->cluster, 0, &b, leader_judged, q);
 }
 
@@ -428,12 +450,14 @@ void judge_asked(struct control *control, uint64_t from, uint64_t ticket, struct
     reply_read_text(question, what.name, sizeof what.name);
     reply_read_text(question, what.uuid, sizeof what.uuid);
     what.set = read_gtid_set(question);
+    what.until = cur_left(question) ? read_gtid_set(question) : nullptr;
     if (cur_done(question)) {
         struct judge_visit *v = mem_new(sizeof *v);
         *v = (struct judge_visit){.control = control, .from = from, .ticket = ticket};
         judge_here(control, &what, send_verdict, v);
     }
     gtid_set_free(what.set);
+    gtid_set_free(what.until);
 }
 
 /* ==== the node that the replica is connected to ==== */
@@ -453,6 +477,8 @@ struct suspect {
     struct serve_replica replica;
     /* GTIDs that the replica has and that this node did not hold at the last comparison */
     struct gtid_set *ahead;
+    struct gtid_set *until;
+    size_t related; /* the intervals of `ahead` in whose domains this node held something then */
     /* when the replica asked for its dump; when to ask the leader about the replica next */
     struct instant since, ask_at;
     bool released; /* the replica is being served */
@@ -464,6 +490,7 @@ static void remove_suspect(struct suspect **at)
     struct suspect *s = *at;
     *at = s->next;
     gtid_set_free(s->ahead);
+    gtid_set_free(s->until);
     mem_free(s);
 }
 
@@ -578,7 +605,7 @@ static void suspect_judged(void *arg, const struct judge_verdict *verdict)
 
 static void ask_about_suspect(struct errant *e, struct suspect *s)
 {
-    struct judge_case what = {.set = s->ahead};
+    struct judge_case what = {.set = s->ahead, .until = s->until};
     put_replica_name(&s->replica, what.name, sizeof what.name);
     snprintf(what.uuid, sizeof what.uuid, "%s", s->replica.uuid);
     s->ask_at = env_after(e->control->loop, AGAIN_TIME);
@@ -607,6 +634,19 @@ static bool has_cut_gtids(const struct errant *e, const struct suspect *s)
     return cut != nullptr;
 }
 
+/* MariaDB accepts a GTID of a domain that it does not know, until it logs a transaction there. */
+static bool has_new_domain(const struct errant *e, struct suspect *s)
+{
+    const struct gtid_set *held = cluster_state(e->control->cluster)->executed;
+    if (!held || gtid_set_flavour(held) != FLAVOUR_MARIADB) {
+        return false;
+    }
+    LOCAL_GTIDS(related) = gtid_set_copy(s->ahead);
+    size_t before = s->related;
+    s->related = gtid_set_keep_related(related, held) ? 0 : gtid_set_intervals(related);
+    return s->related > before;
+}
+
 static void check_suspects(struct env_timer *timer)
 {
     struct errant *e = CONTAINER_OF(timer, struct errant, timer);
@@ -622,6 +662,9 @@ static void check_suspects(struct env_timer *timer)
         if (s->level && !is_accused(e, s)) {
             remove_suspect(at);
             continue;
+        }
+        if (has_new_domain(e, s)) {
+            s->ask_at = now;
         }
         if (!s->released && time_ge(now, time_add(s->since, HOLD_TIME)) && !has_cut_gtids(e, s)) {
             serve_suspect(e, s);
@@ -639,11 +682,11 @@ static void check_suspects(struct env_timer *timer)
 }
 
 void errant_replica(struct control *control, const struct serve_replica *replica,
-                    struct gtid_set *ahead)
+                    struct gtid_set *ahead, struct gtid_set *until)
 {
     struct errant *e = control->errant;
     struct suspect *s = MEM_NEW(struct suspect, .next = e->suspects, .replica = *replica,
-                                .ahead = ahead);
+                                .ahead = ahead, .until = until);
     e->suspects = s;
     s->since = s->ask_at = env_now(e->control->loop);
     if (e->stopped || has_caught_up(e, s)) {

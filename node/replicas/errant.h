@@ -24,13 +24,14 @@ void errant_stop(struct errant *errant); /* stops asking the leader */
 void errant_free(struct errant *errant); /* call this when cluster_close is done */
 
 /* Call this when a replica has begun a dump by GTIDs. `ahead` has the replica's transactions that
- * this node did not hold at that moment; it may be empty. Takes `ahead`.
+ * this node did not hold at that moment; it may be empty. `until` is NULL, or the end of
+ * MariaDB's START SLAVE UNTIL. Takes both sets.
  *
  * The judgement goes to the replica's worker with serve_judge, once or twice. Example: the leader
  * does not answer, so after some seconds the worker gets SERVE_GO_ON. Later this node holds
  * everything that the replica has, and the worker gets SERVE_LEVEL. */
 void errant_replica(struct control *control, const struct serve_replica *replica,
-                    struct gtid_set *ahead);
+                    struct gtid_set *ahead, struct gtid_set *until);
 /* The replica with this connection has disconnected, so it needs no judgement any more. */
 void errant_left(struct control *control, uint32_t connection_id);
 /* Called every second. The leader ends an alarm whose transactions the cluster holds by now. */
@@ -46,6 +47,7 @@ struct judge_case {
     char uuid[UUID_TEXT_SIZE]; /* its server_uuid; "" if it sent none */
     /* transactions that the replica has, and that the node it is connected to does not hold */
     struct gtid_set *set;
+    struct gtid_set *until; /* may be NULL */
 };
 
 struct judge_facts {

@@ -89,14 +89,10 @@ static void reached_visible_end(struct dump *d)
     if (iterator_take_skipped(d->iterator, &file, &end)) {
         dump_take_skipped(d, file, end);
     }
-    dump_until_check(d);
-    if (dump_is_over(d)) {
-        return;
-    }
     dump_put_skipped(d);
     d->moved = d->moved || !d->caught_up;
     d->caught_up = true;
-    if (d->unconfirmed && !dump_is_over(d)) {
+    if (d->non_block && d->unconfirmed && !dump_is_over(d)) {
         dump_fail_unconfirmed(d);
     } else if (d->non_block && !dump_is_over(d)) {
         dump_finish(d);
@@ -199,8 +195,8 @@ static void dump_iterator_failed(struct dump *d, int rv, const struct errmsg *em
 [[nodiscard]] static int send_next_run(struct dump *d, size_t max, struct errmsg *em)
 {
     struct iterator_run run;
-    if (d->left || d->skipped || d->leaving_out || d->until || d->limit.era ||
-        d->mode == DUMP_BY_POSITION_AND_GTIDS) {
+    if (d->left || d->skipped || d->leaving_out || d->domains.until || d->limit.era ||
+        d->skips_replication || d->mode == DUMP_BY_POSITION_AND_GTIDS) {
         return 0;
     }
     int rv = iterator_next_run(d->iterator, max, d->unusual, &run, em);
@@ -216,10 +212,13 @@ static void dump_iterator_failed(struct dump *d, int rv, const struct errmsg *em
 {
     struct iterator_event ev;
     if (dump_filter_is_busy(d)) {
-        return dump_filter_continue(d, max, em);
+        int rv = dump_filter_continue(d, max, em);
+        dump_domains_check_end(d);
+        return rv;
     }
     if (d->left) {
         int rv = dump_put_piece(d, max, em);
+        dump_domains_check_end(d);
         return rv ? rv : 1;
     }
     if (d->search_tables) {
@@ -289,7 +288,7 @@ bool dump_was_sent_away(struct worker *w, uint32_t server_id)
            atomic_compare_exchange_strong(sent_away_slot(w, server_id), &expected, 0) && w->stale;
 }
 
-static void dump_send_events(struct dump *d)
+void dump_send_events(struct dump *d)
 {
     struct errmsg em = {""};
     if (dump_is_over(d) || d->phase < DUMP_OPENING || (!d->iterator && !dump_open(d))) {
@@ -376,7 +375,7 @@ void dump_rest(struct dump *d)
     wire_rest(d->session->wire);
     if (d->moved) {
         d->moved = false;
-        dump_note(d, NOTE_DUMP_MOVED, nullptr);
+        dump_note(d, NOTE_DUMP_MOVED);
     }
 }
 
@@ -442,35 +441,10 @@ static void heartbeat_timer_fired(struct env_timer *timer)
 
 /* ---- life ---- */
 
-/* Called when the check for errant transactions (node/replicas/errant.h) lets the replica go
- * on, or is not needed. */
-static void dump_continue(struct dump *d)
-{
-    if (d->non_block) {
-        /* This dump stops at the end of the node's log, so the node catches up with the leader
-         * first. */
-        dump_enter(d, DUMP_CATCHING_UP);
-        dump_note(d, NOTE_DUMP_WAITS, nullptr);
-    } else {
-        dump_enter(d, DUMP_OPENING);
-        dump_send_events(d);
-    }
-}
-
-static void dump_judge_replica(struct dump *d)
-{
-    if (d->mode == DUMP_BY_GTIDS && d->session->worker->host->judge &&
-        !gtid_set_is_empty(d->have) && d->server_id && !d->limit.era) {
-        dump_note(d, NOTE_DUMP_ASKS, nullptr);
-    } else {
-        dump_continue(d);
-    }
-}
-
 void dump_answered(struct dump *d, const struct reply *reply)
 {
     if (dump_filter_server_checked(d, reply)) {
-        dump_judge_replica(d);
+        dump_admit(d);
     }
 }
 
@@ -522,60 +496,9 @@ void dump_begin(struct session *s, const struct packet *packet)
     audit_dump(d);
     LIST_INSERT_HEAD(&s->worker->dumps, d, link);
     store_sub_pause(&s->worker->sub, false); /* dump_send_events checks for new bytes after this */
-    dump_note(d, NOTE_DUMP_BEGINS, nullptr);
+    dump_note(d, NOTE_DUMP_BEGINS);
     if (!dump_filter_checks_server(d)) {
-        dump_judge_replica(d);
-    }
-}
-
-/* If a replica has GTIDs that this node does not hold, only this many intervals of them are checked
- * for errant transactions. The limit is there because the loop also acknowledges commits, and must
- * not be blocked. The other intervals are checked when the replica connects again and this node
- * holds the first ones. */
-constexpr int AHEAD_MAX = 1000;
-
-void dump_held(struct dump *d, const struct gtid_set *held)
-{
-    /* Refuse a MariaDB replica that has transactions which a rewind has cut from an old source.
-     * errant.c would miss them if that server has been the source again: a MariaDB GTID state seems
-     * to contain every lower sequence number of the same server. */
-    LOCAL_GTIDS(cut) = gtid_find_cut(d->session->worker->view->cuts, d->have);
-    if (cut && held && gtid_set_flavour(cut) == FLAVOUR_MARIADB && gtid_set_subset(cut, held)) {
-        dump_judged(d, SERVE_ERRANT, cut);
-        return;
-    }
-    struct gtid_set *ahead = gtid_set_copy(d->have);
-    if (held) {
-        /* a set of the other flavour is refused in dump_start.c */
-        (void)gtid_set_subtract(ahead, held);
-    }
-    gtid_set_cut(ahead, AHEAD_MAX);
-    bool is_ahead = !gtid_set_is_empty(ahead);
-    dump_note(d, NOTE_DUMP_AHEAD, ahead);
-    /* No leader will judge it soon, and it would look healthy while it waits. */
-    if (is_ahead && d->session->worker->stale) {
-        dump_judged(d, SERVE_GO_ON, nullptr);
-    }
-}
-
-void dump_current(struct dump *d, const char *why_not)
-{
-    d->unconfirmed = why_not ? mem_str(why_not) : nullptr;
-    dump_enter(d, DUMP_OPENING);
-    dump_send_events(d);
-}
-
-void dump_judged(struct dump *d, enum serve_verdict verdict, const struct gtid_set *gtids)
-{
-    d->ahead = verdict != SERVE_LEVEL;
-    if (verdict == SERVE_ERRANT) {
-        if (wire_is_open(d->session->wire)) {
-            session_end(d->session); /* no error packet can be sent in the middle of an event */
-        } else {
-            dump_fail_errant(d, gtids);
-        }
-    } else if (d->phase == DUMP_JUDGING) {
-        dump_continue(d);
+        dump_admit(d);
     }
 }
 
@@ -602,12 +525,25 @@ struct dump *dump_next(struct dump *d)
     return LIST_NEXT(d, link);
 }
 
-void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead)
+static void describe_obstacle(const struct dump *d, char *text)
 {
-    const struct session *s = d->session;
-    if ((d->is_search || d->limit.era) && kind != NOTE_DUMP_WAITS) {
+    const struct gtid *passed = d->iterator ? iterator_passed_gtid(d->iterator) : nullptr;
+    char name[GTID_TEXT_SIZE];
+    if (d->non_block || (dump_is_over(d) && !d->is_dropped)) {
         return;
     }
+    if (d->obstacle[0]) {
+        memcpy(text, d->obstacle, OBSTACLE_SIZE);
+    } else if (passed) {
+        gtid_text(passed, name, sizeof name);
+        snprintf(text, OBSTACLE_SIZE, "it waits for GTID %s, and so skips later transactions",
+                 name);
+    }
+}
+
+static struct serve_replica describe_replica(const struct dump *d)
+{
+    const struct session *s = d->session;
     struct serve_replica r = {.connection_id = s->sql.connection_id,
                               .server_id = d->server_id,
                               .gtid = d->mode != DUMP_BY_POSITION,
@@ -616,6 +552,7 @@ void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead
                                        d->phase == DUMP_NO_PLACE_FORMAT,
                               .position = d->at_file[0] ? d->at : d->position,
                               .caught_up = d->caught_up,
+                              .is_answered = d->iterator && !iterator_awaits_position(d->iterator),
                               .since_wall = d->since_wall};
     snprintf(r.uuid, sizeof r.uuid, "%s", d->uuid);
     snprintf(r.user, sizeof r.user, "%s", s->sql.user);
@@ -627,13 +564,28 @@ void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead
         snprintf(r.host, sizeof r.host, "%.63s", s->registered->host);
         r.port = s->registered->port;
     }
-    session_note(s->worker, kind, &r, ahead);
+    describe_obstacle(d, r.obstacle);
+    return r;
+}
+
+void dump_note(struct dump *d, enum serve_note_kind kind)
+{
+    if ((!d->is_search && !d->limit.era) || kind == NOTE_DUMP_WAITS) {
+        struct serve_replica replica = describe_replica(d);
+        session_note(d->session->worker, kind, &replica);
+    }
+}
+
+void dump_note_ahead(struct dump *d, struct gtid_set *ahead, struct gtid_set *until)
+{
+    struct serve_replica replica = describe_replica(d);
+    session_note_ahead(d->session->worker, &replica, ahead, until);
 }
 
 void dump_close(struct dump *d)
 {
     struct worker *w = d->session->worker;
-    dump_note(d, NOTE_DUMP_ENDS, nullptr);
+    dump_note(d, NOTE_DUMP_ENDS);
     LIST_REMOVE(d, link);
     atomic_fetch_sub(&w->host->counters->queued, d->queued);
     d->queued = 0;

@@ -27,8 +27,8 @@ bool dump_finish_transaction(struct dump *dump);
  * caller ends the session. */
 void dump_stop(struct dump *dump, enum session_end_reason why);
 
-/* The answer to NOTE_DUMP_ASKS: the GTIDs that this node holds now; NULL: none. */
-void dump_held(struct dump *dump, const struct gtid_set *held);
+/* The answer to NOTE_DUMP_ASKS. The dump may be over afterwards. */
+void dump_held(struct dump *dump, const struct serve_held *held);
 /* The answer to NOTE_DUMP_WAITS: this node has everything that was committed when the dump asked.
  * Otherwise the dump sends what the node has, and then fails with the text `why_not`. */
 void dump_current(struct dump *dump, const char *why_not);

@@ -28,10 +28,16 @@
     "Cannot replicate because the source purged required binary logs. Replicate the missing transactions from elsewhere, or provision a new replica from backup. Consider increasing the source's binary log expiration period. The GTID set sent by the replica is '%s', and the missing transactions are '%s'"
 #define MSG_GTID_HOLE \
     "The binlog on the master is missing the GTID %s requested by the slave (even though both a prior and a subsequent sequence number does exist), and GTID strict mode is enabled"
+#define MSG_GTID_NOT_IN_BINLOG \
+    "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog"
+#define MSG_GTID_MODE_IS_NOT_ON \
+    "The replication sender thread cannot start in AUTO_POSITION mode: this server has GTID_MODE = %s instead of ON."
+#define MSG_SAME_SERVER_ID \
+    "This replica has the same server_id as the source (%lu), so it would skip all of the source's transactions. Give it another server_id. If it has replicated with this one, rebuild it"
+#define MSG_SAME_SERVER_UUID \
+    "This replica has the same server_uuid as the source (%s). Stop it, delete auto.cnf in its data directory, and start it again"
 #define MSG_SLAVE_HAS_DIVERGED \
     "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it probably means that the slave has diverged due to executing extra erroneous transactions"
-#define MSG_NO_SERVER_HAS_GTID \
-    "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. No other server has it: the slave has diverged due to executing extra erroneous transactions. To see what they contain, run on a node: holdfast check HOST"
 #define MSG_REPLICA_WOULD_DIFFER \
     "%s. They are %s. No other server has them, so this replica would always differ from the others. To see what they contain, run on a node: holdfast check HOST."
 #define MSG_ACCOUNT_IS_LIMITED \
@@ -73,15 +79,21 @@ static bool source_is_mysql_5(const struct dump *d)
     return dialect_parse(view->flavour, view->version).has_old_dump_errors;
 }
 
+/* MySQL names a file as its index does, which by default is relative to the data directory. */
+static const char *folder(const struct dump *d)
+{
+    return source_is_mariadb(d) ? "" : "./";
+}
+
 static void print_place(const struct dump *d, enum error_place how, char *text, size_t size)
 {
     const char *file = d->at_file[0] ? d->at_file : d->file;
     uint64_t at = d->at ? d->at : how == PLACE_OLDER_AT_4 ? EVENT_MAGIC_SIZE : d->position;
     snprintf(
         text, size,
-        "; the first event '%s' at %llu, the last event read from '%s' at %llu, the last byte read from '%s' at %llu.",
-        d->file, (unsigned long long)d->position, file, (unsigned long long)at, file,
-        (unsigned long long)at);
+        "; the first event '%s' at %llu, the last event read from '%s%s' at %llu, the last byte read from '%s%s' at %llu.",
+        d->file, (unsigned long long)d->position, folder(d), file, (unsigned long long)at,
+        folder(d), file, (unsigned long long)at);
 }
 
 static void put_dump_error(struct dump *d, unsigned code, enum error_place how, const char *text)
@@ -151,6 +163,9 @@ void dump_fail_purged(struct dump *d)
     missing = missing ? missing : gtid_set_new(FLAVOUR_MYSQL);
     LOCAL_BUF(have, DUMP_ARTIFICIAL_MAX);
     LOCAL_BUF(lacking, DUMP_ARTIFICIAL_MAX);
+    if (d->lacks_imported) {
+        (void)gtid_set_union(missing, d->lacks_imported);
+    }
     (void)gtid_set_subtract(missing, d->have); /* both are MySQL sets */
     gtid_set_print(d->have, &have);
     gtid_set_print(missing, &lacking);
@@ -167,40 +182,52 @@ void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid)
     char name[GTID_TEXT_SIZE];
     gtid_text(gtid, name, sizeof name);
     fail_with_text(d, PLACE_NONE,
-                   iterator_code == ITERATOR_HOLE ? MSG_GTID_HOLE : MSG_SLAVE_HAS_DIVERGED, name);
+                   iterator_code == ITERATOR_HOLE     ? MSG_GTID_HOLE
+                   : dump_domains_has_passed(d, gtid) ? MSG_SLAVE_HAS_DIVERGED
+                                                      : MSG_GTID_NOT_IN_BINLOG,
+                   name);
 }
 
 /* For GTIDs that neither the cluster nor its source has. MySQL: the text begins like MySQL's own,
- * because tools look for that. Then come the GTIDs, early in the text, because clients cut its
- * end. */
+ * because tools look for that. MySQL goes on with the advice to replicate those transactions back
+ * to the source, but here they may never have been acknowledged. So instead come the GTIDs, early
+ * in the text, because clients cut its end. */
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids)
 {
     constexpr int SHOWN = 200;
     LOCAL_BUF(set, 2 * SHOWN);
-    char name[GTID_TEXT_SIZE] = "";
     struct gtid gtid;
-    if (gtid_set_flavour(gtids) == FLAVOUR_MARIADB) {
-        if (gtid_set_pick(gtids, &gtid)) {
-            gtid_text(&gtid, name, sizeof name);
-        }
-        fail_with_text(d, PLACE_NONE, MSG_NO_SERVER_HAS_GTID, name);
+    if (gtid_set_flavour(gtids) == FLAVOUR_MARIADB && gtid_set_pick(gtids, &gtid)) {
+        dump_fail_gtid(d, ITERATOR_DIVERGED, &gtid);
         return;
     }
     gtid_lacking_print(gtids, d->have, SHOWN, &set);
-    fail_with_text(
-        d, PLACE_NONE, MSG_REPLICA_WOULD_DIFFER,
-        source_is_mysql_5(d)
-            ? "Slave has more GTIDs than the master has, using the master's SERVER_UUID"
-            : "Replica has more GTIDs than the source has, using the source's SERVER_UUID",
-        buf_cstr(&set));
+    fail_with_text(d, PLACE_NONE, MSG_REPLICA_WOULD_DIFFER,
+                   source_is_mysql_5(d) ? texts[DUMP_ERROR_MORE_GTIDS].mysql_5
+                                        : texts[DUMP_ERROR_MORE_GTIDS].mysql,
+                   buf_cstr(&set));
 }
 
-void dump_fail_anonymous(struct dump *d, const struct iterator_event *event)
+void dump_fail_gtid_event(struct dump *d, const struct iterator_event *event, const char *setting)
 {
-    fail_with_text(
-        d, PLACE_ALL,
-        "Cannot replicate anonymous transaction when AUTO_POSITION = 1, at file %s, position %llu.",
-        event->file, (unsigned long long)event->start);
+    fail_with_text(d, PLACE_ALL,
+                   "Cannot replicate %stransaction when %s, at file %s%s, position %llu.",
+                   event->type == EVENT_ANONYMOUS_GTID ? "anonymous " : "GTID-", setting, folder(d),
+                   event->file, (unsigned long long)event->start);
+}
+
+void dump_fail_gtid_mode(struct dump *d, const char *mode)
+{
+    fail_with_text(d, PLACE_NONE, MSG_GTID_MODE_IS_NOT_ON, mode);
+}
+
+void dump_fail_twin(struct dump *d, bool has_same_id)
+{
+    if (has_same_id) {
+        fail_with_text(d, PLACE_NONE, MSG_SAME_SERVER_ID, (unsigned long)d->server_id);
+    } else {
+        fail_with_text(d, PLACE_NONE, MSG_SAME_SERVER_UUID, d->uuid);
+    }
 }
 
 void dump_fail_era(struct dump *d, uint64_t next, const char *file)
@@ -250,6 +277,8 @@ void dump_drop(struct dump *d, int code, const struct errmsg *em)
             "dump closed id=%lu peer=%s code=%s why=\"%s\"",
             (unsigned long)d->session->sql.connection_id, d->session->peer, err_name(code),
             em->text);
+    d->is_dropped = true;
+    snprintf(d->obstacle, sizeof d->obstacle, "%.*s", OBSTACLE_SIZE - 1, em->text);
     /* no error packet can be sent in the middle of an event */
     if (code == ITERATOR_CORRUPT && !d->left) {
         put_err(d->session->wire, ER_UNKNOWN, nullptr, MSG_FILE_IS_DAMAGED, em->text);

@@ -23,9 +23,10 @@ enum dump_mode {
 
 /* The phases of a dump. A "place" is a binlog file and a position in it. */
 enum dump_phase {
-    DUMP_JUDGING, /* waits for the check for errant transactions */
+    DUMP_ASKING, /* waits for an answer of the loop: see dump_admit.c */
     /* Waits until this node has everything that was committed when the dump began. */
     DUMP_CATCHING_UP,
+    DUMP_JUDGING, /* waits for the check for errant transactions */
     /* opens the iterator at the place where the replica wants to begin */
     DUMP_OPENING,
     /* Waits, because that place does not exist yet. The replica has been told the name of the
@@ -35,6 +36,25 @@ enum dump_phase {
     DUMP_NO_PLACE_FORMAT,
     DUMP_SENDING, /* sends events, or waits for new ones; the iterator is open from here on */
     DUMP_FULL     /* waits until the kernel has taken what is queued */
+};
+
+/* MariaDB by GTID: see dump_domains.c. */
+struct dump_domains {
+    bool is_strict, ignores_duplicates;
+    /* the domains in which the replica's GTID is not simply in the log */
+    struct domain_start {
+        uint32_t domain;
+        enum gtid_start start;
+        bool is_passed; /* the domain had a number as high when the dump began */
+    } *starts;
+    size_t n_starts;
+    /* START SLAVE UNTIL: the end of each domain that has not ended yet. NULL: the replica gave no
+     * end. */
+    struct gtid_set *until;
+    bool ends_before;      /* those GTIDs themselves are not sent */
+    struct gtid_set *seen; /* for the GTID lists that the node makes; NULL in other dumps */
+    bool has_head;         /* the dump has passed the GTID list of a file */
+    bool owes_list;
 };
 
 struct dump {
@@ -72,15 +92,19 @@ struct dump {
         *unconfirmed; /* why that end may not be the cluster's; NULL: a majority has confirmed it */
     bool semi_sync;
     bool heartbeat_v2;
-    bool skip_tagged;
     bool annotate;
     bool knows_checksums;
-    bool strict; /* MariaDB's GTID strict mode: see iterator_be_strict */
-    /* MariaDB's START SLAVE UNTIL: the last GTID to send in each domain, without the domains that
-     * have reached it. NULL: the replica gave no end. */
-    struct gtid *until;
-    size_t n_until;
-    struct gtid_set *until_all; /* the last GTIDs of all domains, as the replica gave them */
+    bool pads_begin;        /* see the dialect's pads_begin_events */
+    bool skips_replication; /* MariaDB: it gets no events with EVENT_FLAG_SKIP */
+    struct dump_domains domains;
+
+    /* dump_admit.c */
+    bool has_caught_up;    /* it has been in DUMP_CATCHING_UP */
+    uint64_t admitted_era; /* the newest era when it was admitted; 0: unknown */
+    /* MySQL: the GTIDs that the source has imported and the replica lacks; may be NULL */
+    struct gtid_set *lacks_imported;
+    char obstacle[OBSTACLE_SIZE]; /* why it waits for its place, or why it was dropped */
+    bool is_dropped;
 
     struct account_limit limit; /* of its account */
     bool has_sent_gtid;         /* kept only with a limit */
@@ -116,8 +140,8 @@ struct dump {
      * event is ignored. */
     bool announced;
     bool old_format; /* the server that wrote the current file does not know HEARTBEAT_V2 events */
-    /* Format descriptions are sent with the field `created` set to 0. Otherwise they would tell the
-     * replica that the source was restarted. */
+    /* MySQL: format descriptions are sent with the field `created` set to 0. Otherwise they would
+     * tell the replica that the source was restarted. */
     bool created_0;
     bool leaving_out; /* the current transaction is left out: see dump_send.c */
     /* Transactions were left out since the last event that was sent. The last of them ends at
@@ -126,8 +150,6 @@ struct dump {
     uint64_t skipped_era;
     char skipped_file[STORE_NAME_SIZE];
     uint64_t skipped_end;
-    /* MariaDB by GTID: the GTID state of the binlog after the last event, for GTID_LIST events */
-    struct gtid_set *state;
     /* the place up to which events were sent: era, file and offset */
     uint64_t at_era;
     char at_file[STORE_NAME_SIZE];
@@ -140,7 +162,6 @@ struct dump {
     /* While a large event is sent in pieces: how many of its bytes were not sent yet. Nothing else
      * can be sent before this is 0. */
     size_t left;
-    bool ends;              /* the event that is sent in pieces ends a transaction */
     bool inside;            /* the replica has received only a part of a transaction */
     bool last;              /* the node is ending: stop after this transaction */
     bool caught_up;         /* the replica is up to date: everything up to the watermark was sent */
@@ -161,12 +182,28 @@ static inline bool dump_is_over(const struct dump *d)
 
 /* ---- dump.c */
 
-/* Tells the loop about the replica and its position. Takes `ahead` (for NOTE_DUMP_AHEAD). */
-void dump_note(struct dump *d, enum serve_note_kind kind, struct gtid_set *ahead);
+/* Tells the loop about the replica and its position. */
+void dump_note(struct dump *d, enum serve_note_kind kind);
+void dump_note_ahead(struct dump *d, struct gtid_set *ahead,
+                     struct gtid_set *until); /* takes both */
+/* Opens the iterator if necessary, and sends what the replica can take now. */
+void dump_send_events(struct dump *d);
 /* The session is ending: closes everything of the dump that could call back. */
 void dump_close(struct dump *d);
 
+/* ---- dump_admit.c */
+
+/* Begins the checks that precede the first event. The dump may be over afterwards. */
+void dump_admit(struct dump *d);
+/* Call it for each format description. True: a new source has the replica's server_id, and the dump
+ * is over. */
+bool dump_meets_twin(struct dump *d, const struct iterator_event *format);
+/* The gtid_mode by which a MySQL source would judge this file's events. NULL: none applies. */
+const char *dump_gtid_mode_since(const struct dump *d, uint64_t era, const char *file);
+
 /* ---- dump_start.c */
+
+uint64_t dump_number(const struct session *s, const char *variable); /* 0 if it is not set */
 
 /* Makes a dump from the command. NULL: the client got an error; the session may be over. */
 [[nodiscard]] struct dump *dump_new(struct session *session, const struct packet *packet);
@@ -202,8 +239,8 @@ void dump_put_run(struct dump *d, const struct iterator_run *run);
 [[nodiscard]] int dump_put_piece(struct dump *d, size_t max, struct errmsg *em);
 /* Tells the replica up to which position transactions were left out. */
 void dump_put_skipped(struct dump *d);
-/* Tells the replica that it has all transactions up to its UNTIL position. */
-void dump_put_until_reached(struct dump *d);
+/* Tells a MariaDB replica the present position. `flags` are those of the event. */
+void dump_put_gtid_list(struct dump *d, uint8_t flags);
 /* Remembers that transactions were left out, and where they end. */
 void dump_take_skipped(struct dump *d, const char *file, uint64_t end);
 
@@ -218,17 +255,26 @@ enum dump_rewrite { SEND_AS_IS, LEAVE_OUT, SEND_DUMMY, SEND_BEGIN };
 enum dump_rewrite dump_rewrite(struct dump *d, const struct iterator_event *event,
                                const struct event_format *format);
 
-/* ---- dump_until.c */
+/* ---- dump_domains.c */
 
-/* Reads @slave_until_gtid. False: it is invalid. */
-[[nodiscard]] bool dump_until_set(struct dump *d, const char *text);
-/* True: the transaction with this GTID is not sent, because it is after the end that the replica
- * gave for its domain, or because the replica gave none. Also notes when a domain reaches its
- * end. */
-bool dump_until_leaves_out(struct dump *d, const struct gtid *gtid);
-/* Called between two transactions. If each domain has reached its end, tells the replica and ends
- * the dump. */
-void dump_until_check(struct dump *d);
+/* Reads the replica's position into d->have, and its other variables. False: they are invalid. */
+[[nodiscard]] bool dump_domains_read(struct dump *d, const char *position);
+void dump_domains_free(struct dump *d);
+/* Classifies the GTIDs of the position, and may replace some in d->have. Returns those about which
+ * the source has to be asked; the caller frees them. *unknown gets one for which the source would
+ * refuse the replica, unless it has more than this node; otherwise it is not changed. */
+struct gtid_set *dump_domains_classify(struct dump *d, const struct serve_held *held,
+                                       struct gtid *unknown);
+/* Does the log have a number as high as this GTID of the replica, which it lacks? */
+bool dump_domains_has_passed(const struct dump *d, const struct gtid *gtid);
+void dump_domains_open(struct dump *d); /* call it when the iterator has been opened */
+/* Takes the GTID of a transaction that the replica lacks. True: it is after the end that the
+ * replica gave for its domain, or the replica gave none for it. */
+bool dump_domains_leaves_out(struct dump *d, const struct gtid *gtid);
+/* Call it after each event, whether it was sent or not. The dump may be over afterwards. */
+void dump_domains_after(struct dump *d, const struct iterator_event *event);
+/* Between two transactions: if each domain has ended, tells the replica and ends the dump. */
+void dump_domains_check_end(struct dump *d);
 
 /* ---- dump_limit.c */
 
@@ -277,6 +323,17 @@ bool dump_filter_must_wait(const struct dump *d);
       "Client requested master to start replication from position < 4", \
       "Client requested master to start replication from impossible position") \
     X(NO_EVENT, PLACE_ALL, SAME("bogus data in log event")) \
+    X(TOO_LARGE, PLACE_ALL, \
+      "log event entry exceeded max_allowed_packet; Increase max_allowed_packet on source", \
+      "log event entry exceeded max_allowed_packet; Increase max_allowed_packet on master", \
+      "log event entry exceeded max_allowed_packet; Increase max_allowed_packet on master") \
+    X(TRUNCATED, PLACE_ALL, \
+      "binlog truncated in the middle of event; consider out of disk space on source", \
+      "binlog truncated in the middle of event; consider out of disk space on master", \
+      "binlog truncated in the middle of event; consider out of disk space on master") \
+    X(MORE_GTIDS, PLACE_NONE, \
+      "Replica has more GTIDs than the source has, using the source's SERVER_UUID", \
+      "Slave has more GTIDs than the master has, using the master's SERVER_UUID", nullptr) \
     X(NO_NEXT, PLACE_ALL, SAME("could not find next log")) \
     X(CHECKSUM, PLACE_ALL, \
       "Replica can not handle replication events with the checksum that source is configured to log", \
@@ -305,10 +362,14 @@ void dump_fail_unmarked(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
 void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why);
-/* iterator_code: ITERATOR_DIVERGED or ITERATOR_HOLE */
+/* MariaDB: the log lacks this GTID. iterator_code: ITERATOR_DIVERGED or ITERATOR_HOLE */
 void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid);
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids);
-void dump_fail_anonymous(struct dump *d, const struct iterator_event *event);
+/* MySQL: the event has a GTID, or has none, and `setting` forbids that. */
+void dump_fail_gtid_event(struct dump *d, const struct iterator_event *event, const char *setting);
+void dump_fail_gtid_mode(struct dump *d, const char *mode);
+/* The replica has the source's server_id, or else its server_uuid. */
+void dump_fail_twin(struct dump *d, bool has_same_id);
 /* For a program that copies the files: the next era has another source, whose files may have the
  * same names as those that were copied. */
 void dump_fail_era(struct dump *d, uint64_t next, const char *file);

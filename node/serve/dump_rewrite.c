@@ -13,10 +13,11 @@
  *
  * Failure modes: in two cases the replica gets error 1236, with the text that a source would send.
  * The event has a length that no replacement can have, or it begins a prepared XA transaction,
- * which only a GTID event can express. */
+ * which only a GTID event can express. Newer versions know neither case. */
 #include "node/serve/dump_impl.h"
 
 #include "protocol/base/check.h"
+#include "protocol/dialect/dialect.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -40,6 +41,7 @@ constexpr int QUERY_HEADER = 13;
 constexpr int STATUS_LENGTH_AT = 11;
 constexpr int STATUS_TIME_ZONE = 5;
 constexpr int STATUS_CATALOG = 6;
+constexpr int STATUS_UNKNOWN = 255;
 constexpr int GTID_FLAGS_AT = 12;
 /* bytes of the shortest event that does nothing: a user variable with a name of one letter and
  * the value NULL */
@@ -105,20 +107,24 @@ static enum dump_rewrite choose_rewrite(const struct dump *d, const struct itera
 }
 
 /* Makes a BEGIN of the same length as the GTID event. The bytes that are left over go into a status
- * variable that has no effect: an empty time zone, or a catalog, which replicas do not use. */
-[[nodiscard]] static bool make_begin(uint8_t *event, size_t n)
+ * variable that has no effect: an empty time zone, or a catalog, which replicas do not use. With
+ * `pads`, they are a code that no replica knows, at which it stops reading the variables. */
+[[nodiscard]] static bool make_begin(uint8_t *event, size_t n, bool pads)
 {
     static const char text[] = "BEGIN";
     uint8_t *body = event + EVENT_HEADER_SIZE;
     constexpr int MIN = QUERY_HEADER + 1 + sizeof text - 1;
     size_t more = n - MIN;
-    if (n < MIN || more == 1 || more > 2 + UINT8_MAX || body[GTID_FLAGS_AT] & GTID_PREPARED_XA) {
+    if (n < MIN || more > UINT16_MAX ||
+        (!pads && (more == 1 || more > 2 + UINT8_MAX || body[GTID_FLAGS_AT] & GTID_PREPARED_XA))) {
         return false;
     }
     event[TYPE_AT] = EVENT_QUERY;
     memset(body, 0, n);
     le_put(body + STATUS_LENGTH_AT, more, 2);
-    if (more) {
+    if (pads) {
+        memset(body + QUERY_HEADER, STATUS_UNKNOWN, more);
+    } else if (more) {
         body[QUERY_HEADER] = more == 2 ? STATUS_TIME_ZONE : STATUS_CATALOG;
         body[QUERY_HEADER + 1] = (uint8_t)(more - 2);
         memset(body + QUERY_HEADER + 2, 'c', more - 2);
@@ -146,7 +152,7 @@ static bool make_replacement(struct dump *d, const struct iterator_event *stored
     bool made = !d->scratch.err && ev->n >= EVENT_HEADER_SIZE + crc;
     if (made) {
         size_t n = ev->n - EVENT_HEADER_SIZE - crc;
-        made = begin ? make_begin(event, n) : make_dummy(event, n, ev->type);
+        made = begin ? make_begin(event, n, d->pads_begin) : make_dummy(event, n, ev->type);
     }
     if (!made) {
         dump_fail(d, ev->type == EVENT_MARIADB_GTID    ? DUMP_ERROR_GTID_EVENT
@@ -163,9 +169,8 @@ static bool make_replacement(struct dump *d, const struct iterator_event *stored
 
 void dump_find_unusual(struct dump *d)
 {
-    /* A replica that uses GTIDs cannot take a transaction without one: it gets an error. */
-    d->unusual[EVENT_ANONYMOUS_GTID] = d->gtid_flavour == FLAVOUR_MYSQL;
-    d->unusual[EVENT_GTID_TAGGED] = d->skip_tagged;
+    const struct view *view = d->session->worker->view;
+    d->pads_begin = dialect_parse(view->flavour, view->version).pads_begin_events;
     d->unusual[EVENT_MARIADB_GTID] = d->capability < KNOWS_GTID;
     d->unusual[EVENT_ANNOTATE_ROWS] = !d->annotate;
     if (d->filter) {

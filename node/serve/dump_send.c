@@ -6,8 +6,8 @@
  * (dump_rewrite.c). The format description is changed if a replica could wrongly think that the
  * source was restarted, or that the stream begins at the start of a file. A ROTATE event before
  * each file gives its name. If transactions were left out, another event moves the replica's
- * position past them: a GTID_LIST if it uses GTIDs of MariaDB, a heartbeat if it uses GTIDs of
- * MySQL, and a ROTATE if it reads by position. The events that are made here have checksums if the
+ * position past them: a heartbeat if it uses GTIDs of MySQL, and a ROTATE if it reads by position.
+ * For MariaDB's GTIDs, see dump_domains.c. The events that are made here have checksums if the
  * last format description says so. */
 #include "node/serve/dump_impl.h"
 
@@ -29,9 +29,6 @@ void dump_put_run(struct dump *d, const struct iterator_run *run)
 {
     const uint8_t *fde;
     size_t n;
-    if (d->state) {
-        (void)gtid_set_union(d->state, run->gtids);
-    }
     d->last_sent = env_now(d->session->env);
     d->at = run->end;
     d->events += run->events;
@@ -56,7 +53,6 @@ static void put_stored_event(struct dump *d, const struct iterator_event *ev)
     }
     (void)stream_open_event(d->session->wire, d->semi_sync, ev->n);
     d->left = ev->n;
-    d->ends = ev->ends_transaction;
 }
 
 int dump_put_piece(struct dump *d, size_t max, struct errmsg *em)
@@ -71,9 +67,6 @@ int dump_put_piece(struct dump *d, size_t max, struct errmsg *em)
     d->put += n;
     d->left -= n;
     d->last_sent = env_now(d->session->env);
-    if (d->left == 0 && d->ends) {
-        dump_until_check(d);
-    }
     return 0;
 }
 
@@ -132,16 +125,18 @@ void dump_put_format(struct dump *d, const struct event_format *format, const ui
         dump_fail(d, DUMP_ERROR_CHECKSUM);
         return;
     }
-    if (d->created_0) {
+    if (d->created_0 || (d->domains.seen && iterator_awaits_position(d->iterator))) {
         how |= EVENT_FDE_CREATED_0;
-        /* MariaDB clears `created` only in the first format description, MySQL in all of them. */
-        d->created_0 = d->gtid_flavour == FLAVOUR_MYSQL;
     }
     buf_reset(&d->scratch);
     int rv = event_build_format(&d->scratch, event, n, how, &em);
     if (rv) {
         dump_drop(d, rv, &em);
         return;
+    }
+    if (format->checksum == CHECKSUM_NONE && !d->is_search) {
+        /* A source does not renew a checksum that nobody is meant to check. */
+        memcpy(d->scratch.data + n - EVENT_CRC_SIZE, event + n - EVENT_CRC_SIZE, EVENT_CRC_SIZE);
     }
     put_built_event(d);
     d->old_format = format->post_header_count < EVENT_HEARTBEAT_V2;
@@ -160,14 +155,11 @@ void dump_take_skipped(struct dump *d, const char *file, uint64_t end)
     d->skipped_end = end;
 }
 
-/* Tells a MariaDB replica the GTID state of the binlog after the transactions that were left out.
- * They were left out because the replica has them, so the replica's GTIDs are added to the
- * state. */
-static void put_skipped_gtid_list(struct dump *d)
+void dump_put_gtid_list(struct dump *d, uint8_t flags)
 {
-    (void)gtid_set_union(d->state, d->have);
     buf_reset(&d->scratch);
-    event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->state, 0, d->skipped_end);
+    event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->domains.seen, flags,
+                          d->at);
     put_built_event(d);
 }
 
@@ -190,9 +182,7 @@ void dump_put_skipped(struct dump *d)
         return;
     }
     d->skipped = false;
-    if (d->gtid_flavour == FLAVOUR_MARIADB) {
-        put_skipped_gtid_list(d);
-    } else if (d->mode == DUMP_BY_POSITION) {
+    if (d->mode == DUMP_BY_POSITION) {
         dump_put_position(d, d->skipped_era, d->skipped_file, d->skipped_end);
     } else {
         dump_put_heartbeat(d, d->skipped_era, d->skipped_file, d->skipped_end);
@@ -208,44 +198,46 @@ void dump_put_skipped(struct dump *d)
 /* ---- stored events ---- */
 
 /* True if the event belongs to a transaction that is left out here. These are: transactions that
- * the replica has, if it gave both a position and GTIDs; tagged ones, if the replica does not know
- * tags; those after the end that START SLAVE UNTIL gives. (In a dump by GTIDs, the iterator leaves
- * out what the replica has.) */
-static bool is_left_out(struct dump *d, const struct iterator_event *ev)
+ * the replica has, if it gave both a position and GTIDs, and those after the end that START SLAVE
+ * UNTIL gives. (In a dump by GTIDs, the iterator leaves out what the replica has.) */
+static bool is_left_out(struct dump *d, const struct iterator_event *ev,
+                        const struct event_format *format)
 {
-    if (event_is_gtid(ev->type) &&
-        (d->mode == DUMP_BY_POSITION_AND_GTIDS || d->skip_tagged || d->until)) {
-        const uint8_t *fde;
-        size_t n;
-        struct event_gtid g;
-        const struct event_format *format = iterator_format(d->iterator, &fde, &n);
-        if (format && event_gtid_read(format, ev->bytes, ev->n, &g, nullptr) == 0) {
-            bool has = d->mode == DUMP_BY_POSITION_AND_GTIDS && g.gtid.flavour == FLAVOUR_MYSQL &&
-                       gtid_set_contains(d->have, &g.gtid);
-            d->leaving_out = has || (d->skip_tagged && g.gtid.tag[0]) ||
-                             (d->until && dump_until_leaves_out(d, &g.gtid));
-        }
+    struct event_gtid g;
+    if (event_is_gtid(ev->type) && (d->mode == DUMP_BY_POSITION_AND_GTIDS || d->domains.seen) &&
+        event_gtid_read(format, ev->bytes, ev->n, &g, nullptr) == 0) {
+        bool has = d->mode == DUMP_BY_POSITION_AND_GTIDS && g.gtid.flavour == FLAVOUR_MYSQL &&
+                   gtid_set_contains(d->have, &g.gtid);
+        d->leaving_out = has || (d->domains.seen && dump_domains_leaves_out(d, &g.gtid));
     }
     if (!d->leaving_out) {
         return false;
     }
-    if (ev->ends_transaction) {
-        d->leaving_out = false;
+    d->leaving_out = !ev->ends_transaction;
+    if (ev->ends_transaction && !d->domains.seen) {
         dump_take_skipped(d, ev->file, ev->end);
     }
     return true;
 }
 
-static void update_gtid_state(struct dump *d, const struct iterator_event *ev,
-                              const struct event_format *format)
+/* Sets the event types that MySQL refuses to send from this file because of its gtid_mode. */
+static void apply_gtid_mode(struct dump *d, const struct iterator_event *ev)
 {
-    struct event_gtid g;
-    if (ev->type == EVENT_GTID_LIST) {
-        (void)event_gtid_list_read(format, ev->bytes, ev->n, d->state, nullptr, nullptr);
-    } else if (ev->type == EVENT_MARIADB_GTID &&
-               event_gtid_read(format, ev->bytes, ev->n, &g, nullptr) == 0) {
-        (void)gtid_set_add(d->state, &g.gtid);
+    const char *mode = dump_gtid_mode_since(d, ev->era, ev->file);
+    d->unusual[EVENT_GTID] = d->unusual[EVENT_GTID_TAGGED] = mode && !strcmp(mode, "OFF");
+    d->unusual[EVENT_ANONYMOUS_GTID] = d->gtid_flavour == FLAVOUR_MYSQL ||
+                                       (mode && !strcmp(mode, "ON"));
+}
+
+/* Returns the setting because of which MySQL would not send this event, or NULL. */
+static const char *forbidding_setting(const struct dump *d, const struct iterator_event *ev)
+{
+    if (ev->type == EVENT_ANONYMOUS_GTID && d->unusual[EVENT_ANONYMOUS_GTID]) {
+        return d->gtid_flavour == FLAVOUR_MYSQL ? "AUTO_POSITION = 1" : "@@GLOBAL.GTID_MODE = ON";
     }
+    return (ev->type == EVENT_GTID || ev->type == EVENT_GTID_TAGGED) && d->unusual[EVENT_GTID]
+               ? "@@GLOBAL.GTID_MODE = OFF"
+               : nullptr;
 }
 
 static void announce_file(struct dump *d, const struct iterator_event *ev,
@@ -264,6 +256,41 @@ static void announce_file(struct dump *d, const struct iterator_event *ev,
     }
 }
 
+/* Notes that the dump has passed this event, or these transactions. */
+static void move_past(struct dump *d, const struct iterator_event *ev)
+{
+    d->at = ev->end;
+    d->at_era = ev->era;
+    snprintf(d->at_file, sizeof d->at_file, "%s", ev->file);
+    d->moved = true;
+}
+
+static void put_wanted_event(struct dump *d, const struct iterator_event *ev,
+                             const struct event_format *format, const uint8_t *fde, size_t n)
+{
+    /* MySQL skips everything up to the next GTID or ROTATE. If the file ends first, only an old
+     * version sends the heartbeat. */
+    if (d->skipped && d->gtid_flavour == FLAVOUR_MYSQL && ev->type == EVENT_STOP) {
+        dump_take_skipped(d, ev->file, ev->end);
+        return;
+    }
+    d->skipped = d->skipped &&
+                 !(ev->new_file && d->gtid_flavour == FLAVOUR_MYSQL && !d->old_format);
+    dump_put_skipped(d);
+    if (!dump_is_over(d) && ev->new_file) {
+        announce_file(d, ev, format, fde, n);
+    }
+    if (dump_is_over(d)) {
+        return;
+    }
+    move_past(d, ev);
+    d->events++;
+    d->inside = ev->inside;
+    if (!d->skips_replication || !(event_flags(ev->bytes) & EVENT_FLAG_SKIP)) {
+        dump_put_content(d, ev);
+    }
+}
+
 void dump_put_event(struct dump *d, const struct iterator_event *ev)
 {
     const uint8_t *fde;
@@ -273,29 +300,26 @@ void dump_put_event(struct dump *d, const struct iterator_event *ev)
     if (ev->skipped) {
         dump_take_skipped(d, ev->skipped_file, ev->skipped_end);
     }
-    if (d->limit.era && dump_limit_withholds(d, ev)) {
+    if (ev->new_file && format->flavour == FLAVOUR_MYSQL) {
+        apply_gtid_mode(d, ev);
+    }
+    if ((ev->type == EVENT_FORMAT_DESCRIPTION && dump_meets_twin(d, ev)) ||
+        (d->limit.era && !ev->left_out && dump_limit_withholds(d, ev))) {
         return;
     }
-    if (d->until && event_is_gtid(ev->type)) {
-        dump_until_check(d);
-    }
-    if (dump_is_over(d) || is_left_out(d, ev)) {
+    if (forbidding_setting(d, ev)) {
+        dump_fail_gtid_event(d, ev, forbidding_setting(d, ev));
         return;
     }
-    dump_put_skipped(d);
-    if (!dump_is_over(d) && ev->new_file) {
-        announce_file(d, ev, format, fde, n);
+    if (!ev->left_out && !is_left_out(d, ev, format)) {
+        put_wanted_event(d, ev, format, fde, n);
+    } else if (d->domains.seen) {
+        d->examined += ev->end - d->at;
+        move_past(d, ev);
     }
-    if (dump_is_over(d)) {
-        return;
+    if (d->domains.seen && !dump_is_over(d)) {
+        dump_domains_after(d, ev);
     }
-    d->at = ev->end;
-    d->at_era = ev->era;
-    snprintf(d->at_file, sizeof d->at_file, "%s", ev->file);
-    d->events++;
-    d->moved = true;
-    d->inside = ev->inside;
-    dump_put_content(d, ev);
 }
 
 void dump_put_content(struct dump *d, const struct iterator_event *ev)
@@ -308,28 +332,12 @@ void dump_put_content(struct dump *d, const struct iterator_event *ev)
     }
     if (ev->type == EVENT_FORMAT_DESCRIPTION) {
         dump_put_format(d, format, ev->bytes, ev->n, EVENT_FDE_AS_IS);
-    } else if (ev->type == EVENT_ANONYMOUS_GTID && d->gtid_flavour == FLAVOUR_MYSQL) {
-        dump_fail_anonymous(d, ev);
     } else {
-        if (d->state) {
-            update_gtid_state(d, ev, format);
-        }
         switch (dump_rewrite(d, ev, format)) {
         case SEND_AS_IS: put_stored_event(d, ev); break;
         case LEAVE_OUT: break;
         case SEND_DUMMY:
         case SEND_BEGIN: put_built_event(d); break;
         }
-        if (ev->ends_transaction && !d->left && !dump_is_over(d)) {
-            dump_until_check(d);
-        }
     }
-}
-
-void dump_put_until_reached(struct dump *d)
-{
-    buf_reset(&d->scratch);
-    event_build_gtid_list(&d->scratch, node_server_id(d), d->checksum, d->until_all,
-                          GTID_LIST_UNTIL_REACHED, d->at);
-    put_built_event(d);
 }

@@ -25,14 +25,15 @@
 constexpr struct duration PERIOD_MIN = MILLISECONDS(1);
 
 /* For each phase, the phases that may follow it, as bits. */
-static const unsigned next_phases[] = {[DUMP_JUDGING] = 1u << DUMP_CATCHING_UP | 1u << DUMP_OPENING,
-                                       [DUMP_CATCHING_UP] = 1u << DUMP_OPENING,
-                                       [DUMP_OPENING] = 1u << DUMP_NO_PLACE | 1u << DUMP_SENDING,
-                                       [DUMP_NO_PLACE] = 1u << DUMP_NO_PLACE_FORMAT |
-                                                         1u << DUMP_SENDING,
-                                       [DUMP_NO_PLACE_FORMAT] = 1u << DUMP_SENDING,
-                                       [DUMP_SENDING] = 1u << DUMP_SENDING | 1u << DUMP_FULL,
-                                       [DUMP_FULL] = 1u << DUMP_SENDING};
+static const unsigned next_phases[] = {
+    [DUMP_ASKING] = 1u << DUMP_CATCHING_UP | 1u << DUMP_JUDGING | 1u << DUMP_OPENING,
+    [DUMP_CATCHING_UP] = 1u << DUMP_ASKING,
+    [DUMP_JUDGING] = 1u << DUMP_OPENING,
+    [DUMP_OPENING] = 1u << DUMP_NO_PLACE | 1u << DUMP_SENDING,
+    [DUMP_NO_PLACE] = 1u << DUMP_NO_PLACE_FORMAT | 1u << DUMP_SENDING,
+    [DUMP_NO_PLACE_FORMAT] = 1u << DUMP_SENDING,
+    [DUMP_SENDING] = 1u << DUMP_SENDING | 1u << DUMP_FULL,
+    [DUMP_FULL] = 1u << DUMP_SENDING};
 
 void dump_enter(struct dump *d, enum dump_phase next)
 {
@@ -77,6 +78,14 @@ static bool place_may_come(struct dump *d, bool new_file)
                     : strcmp(end->file->name, d->file) == 0;
 }
 
+/* How the format description is changed for a dump that begins after it. MySQL does not change it
+ * for a client that has sent a GTID set. */
+static unsigned dump_format_changes(const struct dump *d)
+{
+    return d->mode == DUMP_BY_POSITION_AND_GTIDS ? EVENT_FDE_AS_IS
+                                                 : EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0;
+}
+
 static void wait_for_place(struct dump *d, const struct errmsg *why)
 {
     if (d->mode != DUMP_BY_GTIDS && d->file[0] && d->phase == DUMP_OPENING) {
@@ -85,7 +94,10 @@ static void wait_for_place(struct dump *d, const struct errmsg *why)
                 (unsigned long)d->session->sql.connection_id, d->session->peer, d->file,
                 (unsigned long long)d->position, why->text);
         dump_enter(d, DUMP_NO_PLACE);
-        dump_note(d, NOTE_DUMP_MOVED, nullptr);
+        snprintf(d->obstacle, sizeof d->obstacle,
+                 "it waits for %.80s:%llu, which this node does not have", d->file,
+                 (unsigned long long)d->position);
+        dump_note(d, NOTE_DUMP_MOVED);
         dump_put_rotate(d, d->named_era, d->file, d->position);
     }
 }
@@ -111,9 +123,9 @@ void dump_put_stand_in(struct dump *d)
     if (!rv) {
         rv = iterator_next(iterator, &ev, &em);
         const struct event_format *format = rv > 0 ? iterator_format(iterator, &fde, &n) : nullptr;
-        if (format && (format->checksum == CHECKSUM_NONE || d->knows_checksums)) {
-            dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
+        if (format) {
             dump_enter(d, DUMP_NO_PLACE_FORMAT);
+            dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
         }
         iterator_close(iterator);
     }
@@ -145,6 +157,33 @@ bool dump_can_wait(struct dump *d, int rv, const struct errmsg *em)
     return true;
 }
 
+/* No event begins at the position. A source notices that only after the format description, when it
+ * takes some other bytes for the length of an event. */
+static void fail_inside_event(struct dump *d)
+{
+    static const enum dump_error errors[] = {[MISREAD_BOGUS] = DUMP_ERROR_NO_EVENT,
+                                             [MISREAD_TOO_LARGE] = DUMP_ERROR_TOO_LARGE,
+                                             [MISREAD_TRUNCATED] = DUMP_ERROR_TRUNCATED};
+    enum iterator_misreading misreading = MISREAD_BOGUS;
+    struct iterator *iterator;
+    struct iterator_event ev;
+    struct errmsg em;
+    const uint8_t *fde;
+    size_t n;
+    if (!iterator_open_position(&d->session->worker->sub, d->named_era ? d->named_era : d->era,
+                                d->file, EVENT_MAGIC_SIZE, &iterator, &em) &&
+        iterator_next(iterator, &ev, &em) > 0) {
+        const struct event_format *format = iterator_format(iterator, &fde, &n);
+        misreading = iterator_misread(iterator, d->position);
+        dump_put_rotate(d, ev.era, ev.file, d->position);
+        dump_put_format(d, format, fde, n, dump_format_changes(d));
+    }
+    iterator_close(iterator);
+    if (!dump_is_over(d)) {
+        dump_fail(d, errors[misreading]);
+    }
+}
+
 static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
 {
     bool wait = false;
@@ -170,7 +209,11 @@ static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
     case ITERATOR_UNKNOWN_FILE: dump_fail(d, DUMP_ERROR_UNKNOWN_FILE); break;
     case ITERATOR_BEYOND: dump_fail(d, DUMP_ERROR_BEYOND); break;
     case ITERATOR_BAD_POSITION:
-        dump_fail(d, d->position < EVENT_MAGIC_SIZE ? DUMP_ERROR_BELOW : DUMP_ERROR_NO_EVENT);
+        if (d->position < EVENT_MAGIC_SIZE) {
+            dump_fail(d, DUMP_ERROR_BELOW);
+        } else {
+            fail_inside_event(d);
+        }
         break;
     case ITERATOR_PURGED: dump_fail_purged(d); break;
     case ITERATOR_HIDDEN_DOMAIN: dump_fail_hidden_domain(d, em); break;
@@ -248,15 +291,16 @@ static void iterator_opened(struct dump *d)
         d->created_0 = has_first_transaction(d);
     }
     dump_enter(d, DUMP_SENDING);
+    d->obstacle[0] = 0;
     d->announced = true;
     d->at_era = era;
     snprintf(d->at_file, sizeof d->at_file, "%s", file);
     d->at = offset;
-    dump_note(d, NOTE_DUMP_MOVED, nullptr);
+    dump_note(d, NOTE_DUMP_MOVED);
     dump_put_rotate(d, era, file, offset);
     const struct event_format *format = iterator_format(d->iterator, &fde, &n);
     if (!dump_is_over(d) && offset > EVENT_MAGIC_SIZE && format) {
-        dump_put_format(d, format, fde, n, EVENT_FDE_CREATED_0 | EVENT_FDE_LOG_POS_0);
+        dump_put_format(d, format, fde, n, dump_format_changes(d));
     }
 }
 
@@ -270,11 +314,32 @@ static bool is_other_flavour(struct dump *d)
            end->file->state_before && gtid_set_flavour(end->file->state_before) != d->gtid_flavour;
 }
 
+/* MySQL serves by GTID only with gtid_mode=ON, and only a replica that has all of gtid_purged. */
+static bool is_refused_by_mysql(struct dump *d)
+{
+    const struct fileset_entry *end;
+    uint64_t offset;
+    if (d->gtid_flavour != FLAVOUR_MYSQL ||
+        !store_sub_visible_end(&d->session->worker->sub, &end, &offset)) {
+        return false;
+    }
+    const char *mode = dump_gtid_mode_since(d, end->file->era, end->file->name);
+    if (mode && strcmp(mode, "ON") != 0) {
+        dump_fail_gtid_mode(d, mode);
+    } else if (d->lacks_imported && !gtid_set_is_empty(d->lacks_imported)) {
+        dump_fail_purged(d);
+    }
+    return dump_is_over(d);
+}
+
 bool dump_open(struct dump *d)
 {
     struct errmsg em = {""};
     struct store_sub *sub = &d->session->worker->sub;
     int rv;
+    if (is_refused_by_mysql(d)) {
+        return false;
+    }
     if (d->bad_name && d->mode != DUMP_BY_GTIDS) {
         dump_fail(d, DUMP_ERROR_UNKNOWN_FILE);
         return false;
@@ -297,8 +362,8 @@ bool dump_open(struct dump *d)
         iterator_not_opened(d, rv, &em);
         return false;
     }
-    if (d->strict) {
-        iterator_be_strict(d->iterator);
+    if (d->domains.seen) {
+        dump_domains_open(d);
     }
     iterator_cut_large(d->iterator, DUMP_EVENT);
     iterator_opened(d);
@@ -319,6 +384,11 @@ static unsigned long long parse_number(const char *value)
     return value ? strtoull(value, nullptr, 10) : 0;
 }
 
+uint64_t dump_number(const struct session *s, const char *variable)
+{
+    return parse_number(sql_vars_get(s->sql.vars, variable));
+}
+
 static void read_replica_variables(struct dump *d, bool mariadb_log)
 {
     const struct session *s = d->session;
@@ -330,7 +400,8 @@ static void read_replica_variables(struct dump *d, bool mariadb_log)
     d->period = time_is_set(d->period) && time_lt(d->period, PERIOD_MIN) ? PERIOD_MIN : d->period;
     d->semi_sync =
         parse_number(replica_variable(s, "rpl_semi_sync_replica", "rpl_semi_sync_slave")) > 0;
-    d->capability = (unsigned)parse_number(sql_vars_get(s->sql.vars, "mariadb_slave_capability"));
+    d->capability = (unsigned)dump_number(s, "mariadb_slave_capability");
+    d->skips_replication = s->sql.skips_replication;
     d->knows_checksums = checksum != nullptr;
     d->checksum = CHECKSUM_NONE;
     if (checksum && (strcasecmp(checksum, "CRC32") == 0 ||
@@ -346,9 +417,8 @@ void dump_free(struct dump *d)
 {
     if (d) {
         gtid_set_free(d->have);
-        gtid_set_free(d->state);
-        gtid_set_free(d->until_all);
-        mem_free(d->until);
+        gtid_set_free(d->lacks_imported);
+        dump_domains_free(d);
         mem_free(d->search_tables);
         mem_free(d->unconfirmed);
         filter_free(d->filter);
@@ -371,48 +441,26 @@ static struct dump *read_mysql_gtids(struct dump *d, const struct binlog_dump *a
     d->gtid_flavour = FLAVOUR_MYSQL;
     d->have = gtid_set_new(FLAVOUR_MYSQL);
     d->mode = asked->file[0] ? DUMP_BY_POSITION_AND_GTIDS : DUMP_BY_GTIDS;
-    d->skip_tagged = asked->flags & DUMP_SKIP_TAGGED;
     if (gtid_set_decode(d->have, &c, nullptr) || !cur_done(&c)) {
         return refuse_dump(d, ER_MALFORMED_GTID_ENCODING, "Malformed GTID set encoding.");
     }
     return d;
 }
 
-/* A MariaDB position has at most one GTID in each domain. */
-static bool is_mariadb_position(const struct gtid_set *set)
-{
-    size_t at = 0;
-    struct gtid gtid;
-    bool newest, all = true;
-    while (gtid_set_next(set, &at, &gtid, &newest)) {
-        all = all && newest;
-    }
-    return all;
-}
-
 static struct dump *read_mariadb_position(struct dump *d, const char *text)
 {
     d->gtid_flavour = FLAVOUR_MARIADB;
-    d->have = gtid_set_new(FLAVOUR_MARIADB);
-    d->state = gtid_set_new(FLAVOUR_MARIADB);
     d->mode = DUMP_BY_GTIDS;
-    d->created_0 = d->position > EVENT_MAGIC_SIZE;
-    if (gtid_set_parse(d->have, text, strlen(text), nullptr) || !is_mariadb_position(d->have)) {
-        return refuse_dump(d, ER_BAD_GTID_LIST, "Could not parse GTID list");
-    }
-    const char *until = sql_vars_get(d->session->sql.vars, "slave_until_gtid");
-    if (until && !dump_until_set(d, until)) {
-        return refuse_dump(d, ER_BAD_GTID_LIST, "Could not parse GTID list");
-    }
-    d->strict = parse_number(sql_vars_get(d->session->sql.vars, "slave_gtid_strict_mode")) > 0;
-    return d;
+    return dump_domains_read(d, text)
+               ? d
+               : refuse_dump(d, ER_BAD_GTID_LIST, "Could not parse GTID list");
 }
 
 /* A search gives its position in this variable, because the command has only 32 bits for it. 0: the
  * client is no search. */
 static uint64_t search_position_of(const struct session *s)
 {
-    return parse_number(sql_vars_get(s->sql.vars, "holdfast_search_from"));
+    return dump_number(s, "holdfast_search_from");
 }
 
 static struct dump *read_request(struct session *s, const struct binlog_dump *asked)
@@ -430,7 +478,7 @@ static struct dump *read_request(struct session *s, const struct binlog_dump *as
     d->bad_name = asked->file[0] && !store_name_ok(file);
     snprintf(d->file, sizeof d->file, "%s", d->bad_name ? "" : file);
     buf_init(&d->scratch, DUMP_ARTIFICIAL_MAX);
-    d->era = parse_number(sql_vars_get(s->sql.vars, "holdfast_era"));
+    d->era = dump_number(s, "holdfast_era");
     read_replica_variables(d, log == FLAVOUR_MARIADB);
     d->heartbeat_v2 = (asked->flags & DUMP_HEARTBEAT_V2) && d->capability == 0 &&
                       log != FLAVOUR_MARIADB;

@@ -93,6 +93,7 @@ struct serve {
     /* oldest first; DEPARTED_MAX entries, allocated when the first replica leaves */
     struct departed_replica *departed;
     size_t n_departed;
+    struct unserved unserved;
     struct refused refused_logins;
     struct staleness *staleness;
     uint32_t last_id;
@@ -416,11 +417,41 @@ static void serve_dump_ends(struct serve *serve, uint32_t connection_id)
     }
 }
 
-static void tell_held_gtids(struct serve *serve, uint32_t connection_id)
+static struct gtid_set *copy_if(bool is_needed, const struct gtid_set *set)
+{
+    return is_needed && set ? gtid_set_copy(set) : nullptr;
+}
+
+static void tell_held(struct serve *serve, const struct serve_replica *replica)
 {
     const struct state *state = cluster_state(serve->host.cluster);
-    order_worker(serve, ORDER(.kind = ORDER_HELD, .connection_id = connection_id,
-                              .gtids = state->executed ? gtid_set_copy(state->executed) : nullptr));
+    const struct state_era *era = state_era(state);
+    struct serve_held *held = MEM_NEW(struct serve_held, .era = era ? era->id : 0);
+    if (era) {
+        held->has_older_eras = state->n_eras > 1;
+        held->source = era->origin;
+        held->executed = copy_if(replica->gtid, state->executed);
+        held->imported = copy_if(replica->gtid, state->imported);
+        held->logged = copy_if(replica->gtid && era->origin.flavour == FLAVOUR_MARIADB,
+                               state_logged(state));
+    }
+    order_worker(serve,
+                 ORDER(.kind = ORDER_HELD, .connection_id = replica->connection_id, .held = held));
+}
+
+/* The account and the server id name a replica across its connections. */
+static void note_obstacle(struct serve *serve, const struct serve_replica *r, bool has_ended)
+{
+    struct unserved_replica who = {.server_id = r->server_id, .connection_id = r->connection_id};
+    snprintf(who.user, sizeof who.user, "%s", r->user);
+    snprintf(who.peer, sizeof who.peer, "%.63s", r->peer);
+    memcpy(who.obstacle, r->obstacle, sizeof who.obstacle);
+    if (r->obstacle[0]) {
+        who.connection_id = has_ended ? 0 : who.connection_id;
+        unserved_add(&serve->unserved, &who, env_wall(serve->loop));
+    } else if (r->is_answered || has_ended) {
+        unserved_remove(&serve->unserved, &who);
+    }
 }
 
 static void name_slot(struct serve *serve, const struct serve_replica *who)
@@ -483,17 +514,23 @@ static void serve_take_note(struct env_msg *msg)
     switch (note->kind) {
     case NOTE_DUMP_BEGINS: serve_dump_begins(note->serve, &note->replica); break;
     case NOTE_DUMP_WAITS: wait_until_current(note->serve, note->replica.connection_id); break;
-    case NOTE_DUMP_ASKS: tell_held_gtids(note->serve, note->replica.connection_id); break;
+    case NOTE_DUMP_ASKS: tell_held(note->serve, &note->replica); break;
     case NOTE_DUMP_AHEAD: /* after serve_close has begun, nobody needs the judgement */
         if (note->serve->host.judge && note->serve->anchor->serve) {
-            note->serve->host.judge(note->serve->host.control, &note->replica, note->ahead);
+            note->serve->host.judge(note->serve->host.control, &note->replica, note->ahead,
+                                    note->until);
         } else {
             gtid_set_free(note->ahead);
+            gtid_set_free(note->until);
         }
         break;
-    case NOTE_DUMP_MOVED: serve_dump_moved(note->serve, &note->replica); break;
+    case NOTE_DUMP_MOVED:
+        serve_dump_moved(note->serve, &note->replica);
+        note_obstacle(note->serve, &note->replica, false);
+        break;
     case NOTE_DUMP_ENDS:
         serve_dump_ends(note->serve, note->replica.connection_id);
+        note_obstacle(note->serve, &note->replica, true);
         if (note->serve->host.judge) {
             note->serve->host.judged_left(note->serve->host.control, note->replica.connection_id);
         }
@@ -599,6 +636,11 @@ void serve_each_replica(struct serve *serve,
             each(arg, &e->replica);
         }
     }
+}
+
+const struct unserved *serve_unserved(const struct serve *serve)
+{
+    return &serve->unserved;
 }
 
 const struct refused *serve_refused(const struct serve *serve)

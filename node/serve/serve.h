@@ -10,6 +10,7 @@
 
 #include "node/serve/assignment.h"
 #include "node/serve/refused.h"
+#include "node/serve/unserved.h"
 #include "node/source/feeds.h"
 #include "node/sql/sql_session.h"
 #include "raft/cluster.h"
@@ -39,8 +40,20 @@ struct serve_replica {
     uint64_t first_era;
     char first_file[FILE_NAME_SIZE];
     bool caught_up; /* everything up to the watermark was sent */
+    /* The dump has come to the place at which the replica wants to begin, or has refused it. */
+    bool is_answered;
+    char obstacle[OBSTACLE_SIZE]; /* why it cannot come there; "": nothing is known to be wrong */
     struct wall_time since_wall;
     struct instant moved; /* time of the last report from the worker, by the loop's clock */
+};
+
+/* What the cluster holds, as far as a dump must know it before it begins. The sets are NULL if
+ * there is none, and for a dump by position. */
+struct serve_held {
+    uint64_t era; /* the newest one; 0: there is none */
+    bool has_older_eras;
+    struct entry_origin source;
+    struct gtid_set *executed, *logged, *imported; /* as in struct state */
 };
 
 /* May a replica that asked with GTIDs be served? node/replicas/errant.c decides. */
@@ -83,9 +96,10 @@ struct serve_host {
     void (*submit)(struct control *control, struct sql_request *request);
     /* Called when a replica begins a dump by GTIDs. `ahead` has the transactions of the replica
      * that this node does not hold. It may be empty, and the function frees it. The answer comes
-     * with serve_judge, once or twice. NULL: replicas are served without a judgement. */
+     * with serve_judge, once or twice. `until` is NULL, or the end of MariaDB's START SLAVE UNTIL;
+     * the function frees it too. NULL: replicas are served without a judgement. */
     void (*judge)(struct control *control, const struct serve_replica *replica,
-                  struct gtid_set *ahead);
+                  struct gtid_set *ahead, struct gtid_set *until);
     /* Called when a dump ends, whether or not judge() was called for it. */
     void (*judged_left)(struct control *control, uint32_t connection_id);
     /* Takes a relay's request. The answer comes with serve_answer_assignment. */
@@ -156,6 +170,7 @@ typedef void serve_need(void *arg, const struct serve_replica *replica, bool set
 /* Calls each() for every connected replica, and for those that left at most `grace` ago and did not
  * come back to this node. */
 void serve_each_need(struct serve *serve, struct duration grace, serve_need *each, void *arg);
+const struct unserved *serve_unserved(const struct serve *serve);
 const struct refused *serve_refused(const struct serve *serve);
 void serve_forget_refused(struct serve *serve, const char *user, const char *host);
 /* A logged-in connection that is not a replica's. */

@@ -111,7 +111,7 @@ static void note_login(const struct session *s, enum serve_note_kind kind, const
     snprintf(who.user, sizeof who.user, "%s", user);
     snprintf(who.peer, sizeof who.peer, "%s", s->peer);
     snprintf(who.host, sizeof who.host, "%.63s", s->sql.host);
-    session_note(s->worker, kind, &who, nullptr);
+    session_note(s->worker, kind, &who);
 }
 
 static void count_failed_login(struct session *s, const char *why)
@@ -557,7 +557,7 @@ void session_reset(struct session *s)
     session_close_statements(s);
     sql_session_free(&s->sql);
     s->sql.vars = sql_vars_new();
-    s->sql.autocommit_off = false;
+    s->sql.autocommit_off = s->sql.skips_replication = false;
 }
 
 uint16_t session_status(const struct session *s)

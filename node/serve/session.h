@@ -142,9 +142,12 @@ struct session_name {
     char text[400];
 };
 struct session_name session_name(const struct session *session);
-/* Sends the loop a note (worker.h). Takes `ahead`. */
-void session_note(struct worker *worker, enum serve_note_kind kind, const struct serve_replica *who,
-                  struct gtid_set *ahead);
+/* Sends the loop a note (worker.h). */
+void session_note(struct worker *worker, enum serve_note_kind kind,
+                  const struct serve_replica *who);
+/* Sends NOTE_DUMP_AHEAD, and takes both sets. */
+void session_note_ahead(struct worker *worker, const struct serve_replica *who,
+                        struct gtid_set *ahead, struct gtid_set *until);
 void session_note_assignment(struct worker *worker, const struct assignment_request *request);
 /* Tells the audit trail what the client reads, or what it has tried without the privilege. */
 void session_note_access(const struct session *session, const char *text, bool is_refused);

@@ -37,11 +37,19 @@ void session_enter(struct session *s, enum session_state next)
     s->state = next;
 }
 
-void session_note(struct worker *w, enum serve_note_kind kind, const struct serve_replica *who,
-                  struct gtid_set *ahead)
+void session_note(struct worker *w, enum serve_note_kind kind, const struct serve_replica *who)
 {
     struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
-                                   .kind = kind, .replica = *who, .ahead = ahead);
+                                   .kind = kind, .replica = *who);
+    env_post(w->loop, &n->msg);
+}
+
+void session_note_ahead(struct worker *w, const struct serve_replica *who, struct gtid_set *ahead,
+                        struct gtid_set *until)
+{
+    struct serve_note *n = MEM_NEW(struct serve_note, .msg.run = w->take_note, .serve = w->serve,
+                                   .kind = NOTE_DUMP_AHEAD, .replica = *who, .ahead = ahead,
+                                   .until = until);
     env_post(w->loop, &n->msg);
 }
 

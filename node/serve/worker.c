@@ -47,7 +47,7 @@ static void worker_take_connection(struct worker *w, struct env_socket *socket,
     }
     if (!session) {
         struct serve_replica who = {.connection_id = connection_id};
-        session_note(w, NOTE_SESSION_ENDED, &who, nullptr);
+        session_note(w, NOTE_SESSION_ENDED, &who);
         return;
     }
     struct session **bucket = &w->sessions[connection_id / w->count % WORKER_BUCKETS];
@@ -117,7 +117,7 @@ void worker_session_ended(struct session *session)
     CHECK(*at == session);
     *at = session->next;
     w->n_sessions--;
-    session_note(w, NOTE_SESSION_ENDED, &who, nullptr);
+    session_note(w, NOTE_SESSION_ENDED, &who);
     leave_store_when_empty(w);
 }
 
@@ -179,7 +179,7 @@ static void run_order(struct env_msg *msg)
         break;
     case ORDER_HELD:
         if (dump) {
-            dump_held(dump, o->gtids);
+            dump_held(dump, o->held);
         }
         break;
     case ORDER_CURRENT:
@@ -197,6 +197,12 @@ static void run_order(struct env_msg *msg)
     mem_free(o->text);
     mem_free(o->assignment);
     gtid_set_free(o->gtids);
+    if (o->held) {
+        gtid_set_free(o->held->executed);
+        gtid_set_free(o->held->logged);
+        gtid_set_free(o->held->imported);
+        mem_free(o->held);
+    }
     mem_free(o);
 }
 

@@ -97,7 +97,7 @@ enum order_kind {
     ORDER_END_SESSION, /* end the session, for the reason in `why` */
     ORDER_ANSWER,      /* `reply` to a statement that ran on the loop */
     ORDER_CURRENT,     /* the answer to NOTE_DUMP_WAITS; `text`: NULL, or why it is not */
-    ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `gtids` */
+    ORDER_HELD,        /* the answer to NOTE_DUMP_ASKS: `held` */
     ORDER_JUDGE,       /* the answer to NOTE_DUMP_AHEAD: `verdict`; for SERVE_ERRANT also `gtids` */
     ORDER_ASSIGNMENT,  /* `assignment`, for the session's relay; `gtids` is the set in it */
     ORDER_CLOSE
@@ -116,6 +116,7 @@ struct order {
     struct reply reply;
     enum serve_verdict verdict;
     struct gtid_set *gtids;
+    struct serve_held *held;
     struct assignment_answer *assignment;
 };
 
@@ -134,7 +135,7 @@ enum serve_note_kind {
     /* The loop waits until this node has everything that is committed now. It answers with
      * ORDER_CURRENT. */
     NOTE_DUMP_WAITS,
-    NOTE_DUMP_ASKS, /* which GTIDs does this node hold? The answer is ORDER_HELD. */
+    NOTE_DUMP_ASKS, /* what does this node hold? The answer is ORDER_HELD. */
     /* `ahead`: the replica's GTIDs that this node does not hold, maybe none. The answer is
      * ORDER_JUDGE. */
     NOTE_DUMP_AHEAD,
@@ -157,7 +158,7 @@ struct serve_note {
     struct serve *serve;
     enum serve_note_kind kind;
     struct serve_replica replica;          /* connection_id is always set */
-    struct gtid_set *ahead;                /* only for NOTE_DUMP_AHEAD; the loop frees the set */
+    struct gtid_set *ahead, *until;        /* only for NOTE_DUMP_AHEAD; the loop frees the set */
     struct assignment_request *assignment; /* only for NOTE_ASSIGNMENT; the loop frees it */
     struct feed_request *feed;             /* only for NOTE_FEED; the loop frees it */
     struct audit_note *access; /* for the audit trail: an author and a text; the loop frees it */

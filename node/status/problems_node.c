@@ -208,6 +208,24 @@ static void find_refused_replicas(const struct control *control, const char *nod
     }
 }
 
+static void find_unserved_replicas(const struct control *control, const char *node,
+                                   struct problem_list *list)
+{
+    const struct unserved_replica *r;
+    struct wall_time now = env_wall(control->loop);
+    for (size_t at = 0; (r = unserved_next(serve_unserved(control->serve), &at, now));) {
+        LOCAL_STR(subject) = mem_printf("%s %s server_id %lu", node, r->user,
+                                        (unsigned long)r->server_id);
+        struct problem *p =
+            problem_add(list, PROBLEM_replica_not_served, subject,
+                        "the replica with server_id %lu at %s gets nothing from %s: %s",
+                        (unsigned long)r->server_id, r->peer, node, r->obstacle);
+        p->since = r->since;
+        p->action = "If the cluster lags behind its source, wait. Otherwise correct the replica's "
+                    "position, or rebuild it with holdfast replica add HOST --replace";
+    }
+}
+
 static void find_starved_replicas(const struct control *control, const char *node,
                                   struct problem_list *list)
 {
@@ -256,5 +274,6 @@ void problems_find_of_node(const struct control *control, struct problem_list *l
     find_old_secrets(control, node.text, list);
     find_unreadable_passwords(control, node.text, list);
     find_refused_replicas(control, node.text, list);
+    find_unserved_replicas(control, node.text, list);
     find_starved_replicas(control, node.text, list);
 }

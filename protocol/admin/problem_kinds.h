@@ -123,6 +123,7 @@ enum problem_scope {
     K(certificate_expiring, OTHER, NODE, 0, "a node's certificate expires within two weeks") \
     K(old_secrets, OTHER, NODE, 90, "a removed or replaced member knew secrets that have not been replaced, or a rotation is half done") \
     K(password_unreadable, OTHER, NODE, 0, "a stored password was encrypted with a secret that differs from this node's") \
+    K(replica_not_served, OTHER, NODE, 0, "for ten seconds, a replica has not got what it asks a node for; its own status shows no error") \
     K(replica_refused, OTHER, NODE, 0, "a node refuses the login of a replica's account")
 
 /* clang-format on */

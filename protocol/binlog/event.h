@@ -109,7 +109,12 @@ struct event_header {
     uint16_t flags;
 };
 
-/* The size in the header of an event. */
+/* The flags and the size in the header of an event. */
+static inline uint16_t event_flags(const uint8_t *event)
+{
+    return (uint16_t)(event[17] | event[18] << 8);
+}
+
 static inline uint32_t event_size(const uint8_t *event)
 {
     return le_u32(event + 9);

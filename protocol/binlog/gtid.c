@@ -495,6 +495,18 @@ static bool has_end_of_held(const struct gtid_set *held, const struct gtid_set *
             (gtid_set_newest(applied, domain, &at) && gtid_equal(&end, &at)));
 }
 
+struct gtid_set *gtid_set_of_uuid(const struct gtid_set *set, const char *uuid)
+{
+    struct gtid one = {.flavour = FLAVOUR_MYSQL, .gno = 1};
+    LOCAL_GTIDS(related) = gtid_set_new(FLAVOUR_MYSQL);
+    struct gtid_set *own = gtid_set_copy(set);
+    if (uuid_parse(one.uuid, uuid) || gtid_set_add(related, &one) ||
+        gtid_set_keep_related(own, related)) {
+        gtid_set_clear(own);
+    }
+    return own;
+}
+
 struct gtid_set *gtid_lacking(const struct gtid_set *held, const struct gtid_set *has,
                               const struct gtid_set *applied)
 {

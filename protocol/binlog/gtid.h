@@ -136,6 +136,10 @@ bool gtid_set_subset(const struct gtid_set *a, const struct gtid_set *b);
  * ignored. E_INVALID: the flavours differ. */
 [[nodiscard]] int gtid_set_keep_related(struct gtid_set *set, const struct gtid_set *other);
 
+/* Returns the transactions of a MySQL set that have this server_uuid, which the caller frees. The
+ * result is empty for another flavour, and if `uuid` is invalid. */
+struct gtid_set *gtid_set_of_uuid(const struct gtid_set *set, const char *uuid);
+
 /* MariaDB only. May a replica start at a place in a binlog without missing anything? `state` is the
  * state of the binlog at that place (a file's GTID_LIST), and `position` is the replica's position.
  * True if `position` has each domain of `state`, and its GTID there is either the domain's newest

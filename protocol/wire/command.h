@@ -83,7 +83,8 @@ constexpr int DUMP_NON_BLOCK = 0x0001; /* end the dump after the newest event */
  * ANNOTATE_ROWS events. */
 constexpr int DUMP_HEARTBEAT_V2 = 0x0002;
 constexpr int DUMP_ANNOTATE_ROWS = 0x0002;
-constexpr int DUMP_SKIP_TAGGED = 0x0004; /* MySQL 8.3+: send no transactions with tagged GTIDs */
+constexpr int DUMP_SKIP_TAGGED =
+    0x0004; /* MySQL 8.3+: the set omits tagged GTIDs; a source ignores it */
 
 constexpr int DUMP_FILE_MAX = 511;
 

@@ -280,6 +280,7 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     commit("before")
     purge_all_but_the_newest(source)
     source.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (7)")
+    before_deletion = source.value("SELECT @@gtid_binlog_pos")
     commit("after")
     leader = cluster.leader()
     leader.kill()
@@ -292,7 +293,13 @@ def test_commits_go_on_when_the_source_deletes_a_gtid_domain(world, topology, wr
     # A copy of the source has this position now. It must not get the old transaction again.
     copy, position = topology.third, source.value("SELECT @@gtid_binlog_pos")
     copy.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'; START REPLICA")
+    commit("for the copy")
+    copy.catch_up(source)
+    assert copy.content() == source.content()
+    # Before the deletion, such a position may also be that of a replica which lags.
+    copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{before_deletion}'; START REPLICA")
     wait_until(lambda: f"up to {last}, add that GTID" in copy.replica_status()["Last_IO_Error"])
+    position = source.value("SELECT @@gtid_binlog_pos")
     copy.sql(f"STOP REPLICA; SET GLOBAL gtid_slave_pos = '{position},{last}'; START REPLICA")
     topology.refused("gtid_order: DELETE_DOMAIN_ID", "switchover", topology.heir, "--yes")
 

@@ -1063,6 +1063,39 @@ def test_a_cluster_beyond_its_budget_on_shared_disks_that_are_nearly_full(world,
         world.ledger.wait_commits()
 
 
+@flavours(full=BOTH)
+@raises("replica_not_served")
+def test_a_replica_that_waits_for_a_file_which_never_comes(world, outputs):
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    replica = world.server("replica")
+    replica.replicate_from(cluster[2], at=("mysql-bin.000900", 4))
+    outputs.expect("replica_not_served", f"node 2 repl server_id {replica.port}")
+    assert replica.replica_status()["Last_IO_Errno"] == 0
+    replica.replicate_from(cluster[2])
+    replica.catch_up(source)
+    outputs.expect_end("replica_not_served")
+
+
+@pytest.mark.parametrize("duplicates", ["refused", "ignored"])
+@flavours(full=MARIADB)
+@raises("replica_not_served")
+def test_a_replica_that_waits_for_a_gtid_which_never_comes(world, outputs, duplicates):
+    """Either nobody can judge it, and each of its dumps is closed; or the source would let it wait too."""
+    cluster = outputs.new_cluster()
+    source = world.protected_source(cluster)
+    replica = world.server("replica", options=["--gtid-ignore-duplicates"] * (duplicates == "ignored"))
+    if duplicates == "refused":
+        source.sql("SET gtid_seq_no = 200; CREATE DATABASE later")
+        source.kill()
+    replica.sql("SET GLOBAL gtid_slave_pos = '0-7-100'")
+    replica.replicate_from(cluster[2])
+    if duplicates == "ignored":
+        wait_until(lambda: cluster[2].sql("SHOW REPLICAS") and replica.replica_status()["Source_Log_File"])
+        source.sql("SET gtid_seq_no = 200; CREATE DATABASE later")
+    assert "0-7-100" in outputs.expect("replica_not_served", "node 2")["text"]
+
+
 @flavours(full=MARIADB)
 @raises("replica_waits_for_archive")
 def test_a_replica_whose_file_the_archive_does_not_deliver(world, outputs):

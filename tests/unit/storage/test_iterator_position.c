@@ -209,7 +209,7 @@ static void gives(const struct file *files, const char *start, const char *want)
         struct gtid_set *have = state_of(start + strict);
         int rv = iterator_open_gtid(&f.sub, have, &r, &em);
         if (!rv && strict) {
-            iterator_be_strict(r);
+            iterator_be_strict(r, true);
         }
         rv = rv ? rv : show(r, &out);
         if (rv) {
@@ -326,6 +326,37 @@ static void a_source_that_logs_only_its_own(void)
     gives(files, "0-1-3", "0-1-4 0-2-5 0-2-6 0-2-7");
     gives(files, "0-2-5", "0-2-6 0-2-7");
     gives(files, "end of 1", "0-2-5 0-2-6 0-2-7");
+}
+
+/* The source was restored at 0-1-11, before the cluster began. */
+static void a_strict_replica_is_not_served_across_a_gap_at_the_start(void)
+{
+    static const struct file files[] = {{1, "", "", "0-1-12 0-1-13"}, {.era = 0}};
+    gives(files, "0-1-9", "0-1-12 0-1-13");
+    gives(files, "!0-1-9", "hole");
+    gives(files, "!0-1-12", "0-1-13");
+    /* The new source was built from a dump at 0-1-2, and has logged what the old one wrote next. */
+    static const struct file eras[] = {
+        {1, "", "", "0-1-1 0-1-2"}, {2, "0-1-2", "", "0-1-3 0-2-4"}, {.era = 0}};
+    gives(eras, "!0-1-1", "0-1-2 0-1-3 0-2-4");
+    gives(eras, "!0-1-2", "0-1-3 0-2-4");
+}
+
+static void a_deleted_domain_is_ignored_unless_the_replica_may_need_it(void)
+{
+    static const struct file files[] = {{1, "", "", "7-1-1 0-1-1 7-1-2"},
+                                        {1, "0-1-1,7-1-2", "0-1-1,7-1-2", "0-1-2"},
+                                        {1, "0-1-2,7-0-2,7-1-2", "0-1-2", "0-1-3 0-1-4"},
+                                        {.era = 0}};
+    gives(files, "0-1-3", "0-1-4");
+    gives(files, "0-1-1", "7-1-1 7-1-2 0-1-2 0-1-3 0-1-4");
+    gives(files, "0-1-2,7-1-1", "7-1-2 0-1-3 0-1-4");
+    gives(files, "0-1-2",
+          "The replica's position lacks a GTID domain that is not in the source's binlog. If the "
+          "replica has the transactions up to 7-1-2, add that GTID to its gtid_slave_pos");
+    gives(files + 1, "0-1-2", "0-1-3 0-1-4");
+    gives(files + 1, "0-1-2,7-1-1", "0-1-3 0-1-4");
+    gives(files + 1, "0-1-1", "purged");
 }
 
 /* The older era was purged. */
@@ -489,4 +520,6 @@ UNIT_MAIN("iterator_position", UNIT_TEST(a_search_enters_an_era_whose_file_is_st
           UNIT_TEST(gtids_are_found_where_they_are_first), UNIT_TEST(the_load_of_a_dump_is_past),
           UNIT_TEST(a_load_in_older_files_is_past), UNIT_TEST(a_copy_under_way_proves_nothing),
           UNIT_TEST(each_domain_has_its_own_order), UNIT_TEST(back_to_the_first_server),
-          UNIT_TEST(a_source_that_logs_only_its_own), UNIT_TEST(only_the_new_era_is_left))
+          UNIT_TEST(a_source_that_logs_only_its_own), UNIT_TEST(only_the_new_era_is_left),
+          UNIT_TEST(a_strict_replica_is_not_served_across_a_gap_at_the_start),
+          UNIT_TEST(a_deleted_domain_is_ignored_unless_the_replica_may_need_it))

@@ -74,14 +74,15 @@ static void refuses_in_the_source_s_words(void)
         node_serve();
         WAIT_FOR(idle());
         uint32_t beyond = (uint32_t)node.files[0]->n + 1;
+        const char *folder = mariadb ? "" : "./";
         UNIT_UINT(refusal("other.000009", 4, m), ER_DUMP_FATAL);
         UNIT_STR(m, "Could not find first log file name in binary log index file");
         UNIT_UINT(refusal("mysql-bin.000001", 3, m), ER_DUMP_FATAL);
         snprintf(
             want, sizeof want,
             "Client requested master to start replication from %s; the first event 'mysql-bin.000001' at 3, the last event read from "
-            "'mysql-bin.000001' at 4, the last byte read from 'mysql-bin.000001' at 4.",
-            mariadb ? "impossible position" : "position < 4");
+            "'%smysql-bin.000001' at 4, the last byte read from '%smysql-bin.000001' at 4.",
+            mariadb ? "impossible position" : "position < 4", folder, folder);
         UNIT_STR(m, want);
         struct client c;
         (void)client_open(&c);
@@ -92,8 +93,9 @@ static void refuses_in_the_source_s_words(void)
         snprintf(
             want, sizeof want,
             "Client requested master to start replication from %s; the first event 'mysql-bin.000001' at %u, the last event read from "
-            "'mysql-bin.000001' at 4, the last byte read from 'mysql-bin.000001' at 4.",
-            mariadb ? "impossible position" : "position > file size", (unsigned)beyond);
+            "'%smysql-bin.000001' at 4, the last byte read from '%smysql-bin.000001' at 4.",
+            mariadb ? "impossible position" : "position > file size", (unsigned)beyond, folder,
+            folder);
         UNIT_STR(c.message, want);
         client_close(&c);
         (void)client_open(&c); /* this client does not say that it knows checksums */

@@ -229,14 +229,15 @@ static void stops_where_it_was_asked_to(void)
     static const struct {
         const char *state, *until;
         unsigned transactions;
+        const char *passed; /* the state of the binlog where the dump ends */
     } cases[] = {
-        {"", "0-31-4", 4},
-        {"0-31-2", "0-31-4", 2},
-        {"0-31-10", "0-31-4", 0}, /* it is past the end already */
+        {"", "0-31-4", 4, "0-31-4"},
+        {"0-31-2", "0-31-4", 2, "0-31-4"},
+        {"0-31-10", "0-31-4", 0, "0-31-4"}, /* it is past the end already */
         /* the binlog lacks this number: the dump ends before the next one */
-        {"", "0-31-500", 31},
-        {"", "5-77-2", 2}, /* other domains are not sent */
-        {"", "0-31-3,5-31-1", 4},
+        {"", "0-31-500", 31, "0-31-1000,5-31-1,5-77-2"},
+        {"", "5-77-2", 2, "0-31-31,5-31-1,5-77-2"}, /* other domains are not sent */
+        {"", "0-31-3,5-31-1", 4, "0-31-31,5-31-1"},
     };
     begin_mariadb(1, 0);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -252,7 +253,7 @@ static void stops_where_it_was_asked_to(void)
         if (!UNIT_UINT(f.gtids, cases[i].transactions)) {
             fprintf(stderr, "from '%s' until '%s'\n", cases[i].state, cases[i].until);
         }
-        UNIT_STR(c.last_list, cases[i].until);
+        UNIT_STR(c.last_list, cases[i].passed);
         UNIT_UINT(c.last_list_flags, GTID_LIST_UNTIL_REACHED);
         client_close(&c);
     }
