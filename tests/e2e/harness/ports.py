@@ -25,18 +25,21 @@ def claim(entry):
     return True
 
 
-def take():
+def take(count=1):
+    """Returns a free port, or the first of `count` consecutive ones, which is 10000 plus a multiple of `count`."""
     REGISTER.mkdir(parents=True, exist_ok=True)
+    # These ports are below the range that the kernel gives to clients.
+    candidates = range(20000, 32000) if count == 1 else range(10000, 20000 - count, count)
     with open(REGISTER / ".lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        # These ports are below the range that the kernel gives to clients.
-        for port in random.SystemRandom().sample(range(20000, 32000), 500):
-            if claim(REGISTER / str(port)):
+        for first in random.SystemRandom().sample(candidates, min(500, len(candidates))):
+            if claim(REGISTER / str(first)):
                 try:
-                    socket.create_server(("127.0.0.1", port)).close()
-                    return port
+                    for port in range(first, first + count):
+                        socket.create_server(("127.0.0.1", port)).close()
+                    return first
                 except OSError:
-                    release(port)
+                    release(first)
     raise OSError(f"no free port; see {REGISTER}")
 
 

@@ -178,8 +178,8 @@ class World:
 
     # ---- ports and files
 
-    def port(self):
-        port = ports.take()
+    def port(self, count=1):
+        port = ports.take(count)
         self.cleanup.callback(ports.release, port)
         return port
 

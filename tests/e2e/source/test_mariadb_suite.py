@@ -97,7 +97,7 @@ def output_of(world, name, *argv):
 @pytest.mark.parametrize("step", [pytest.param(25, id="sample"), pytest.param(1, id="all", marks=pytest.mark.soak)])
 @flavours(full=MARIADB)
 def test_the_nodes_store_serve_and_decode_everything(world, step):
-    scripts, counts = sorted(need("mariadb-test").glob("main/*.test"))[::step], collections.Counter()
+    scripts, counts = sorted(need("suite-mariadb-10.11").glob("tests/main/*.test"))[::step], collections.Counter()
     cluster = world.cluster()
     source = world.protected_source(cluster, options=["--binlog-row-metadata=FULL"])
     source.add_user("repl")
