@@ -1,0 +1,243 @@
+"""Real replicas with unusual settings or positions. Each is first attached to the source, which shows what is right."""
+
+import pytest
+
+from harness import (
+    BOTH,
+    MARIADB,
+    MARIADB_11,
+    MYSQL,
+    MYSQL_8_0,
+    OLDER,
+    PASSWORD,
+    flavours,
+    holds_for,
+    wait_for,
+    wait_until,
+)
+
+TABLE = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)"
+
+
+class Shop:
+    """A source and a replica with the same table. The cluster begins later, with follow()."""
+
+    def __init__(self, world, source=(), replica=(), size=1):
+        self.world = world
+        self.source = world.server("source", options=source, wait=False)
+        self.replica = world.server("replica", options=replica)
+        self.source.wait_up()
+        self.cluster = world.cluster(size)
+        self.cluster.add_user("repl")
+        self.source.add_user("repl", logged=False)
+        for server in self.source, self.replica:
+            server.locally(TABLE)
+
+    def follow(self):
+        self.cluster.follow(self.source, "start=oldest", "acknowledge=off", user="repl")
+        self.node = self.cluster.nodes[-1]
+        self.node.wait_files_equal(self.source)
+
+    def insert(self, *ids, first=""):
+        self.source.sql(first + "".join(f"INSERT INTO d.t VALUES ({row});" for row in ids))
+
+    def rows(self, server=None):
+        return [row for (row,) in (server or self.replica).sql("SELECT id FROM d.t ORDER BY id")]
+
+    def set_position(self, position):
+        self.replica.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'")
+        self.replica.locally("DELETE FROM d.t")
+
+    def wait_refused(self):
+        wait_for(lambda: self.replica.replica_status()["Replica_IO_Running"], "No")
+        return self.replica.replica_status()["Last_IO_Errno"]
+
+    def check_served_by_both(self, position, rows, then=""):
+        for upstream in self.source, self.node:
+            self.set_position(position)
+            self.replica.sql(
+                f"CHANGE MASTER TO MASTER_HOST='{upstream.host}', MASTER_PORT={upstream.port}, MASTER_USER='repl', "
+                f"MASTER_PASSWORD='{PASSWORD}', MASTER_USE_GTID=slave_pos, MASTER_SSL_VERIFY_SERVER_CERT=0; START SLAVE {then}"
+            )
+            wait_for(self.rows, rows, 20)
+            if then:
+                wait_for(lambda: self.replica.replica_status()["Replica_SQL_Running"], "No")
+            holds_for(lambda: self.replica.replica_status()["Last_IO_Errno"] == 0 and self.rows() == rows, 1.5)
+        assert not self.cluster.json("alarm", "list")
+
+
+@flavours(default=MARIADB, full=MYSQL, soak=[MARIADB_11, *OLDER])
+def test_a_replica_with_the_server_id_of_the_source_is_refused(world):
+    shop = Shop(world)
+    shop.replica.sql(f"SET GLOBAL server_id = {shop.source.port}")
+    shop.follow()
+    shop.insert(1)
+    for upstream in shop.source, shop.node:
+        shop.replica.replicate_from(upstream)
+        assert shop.wait_refused()
+    shop.replica.sql("SET GLOBAL server_id = 2; START REPLICA")
+    wait_for(shop.rows, [1])
+
+
+@flavours(full=MYSQL)
+def test_a_replica_with_the_server_uuid_of_the_source_is_refused(world):
+    shop = Shop(world)
+    shop.replica.stop()
+    (shop.replica.dir / "data/auto.cnf").write_text((shop.source.dir / "data/auto.cnf").read_text())
+    shop.replica.start()
+    shop.follow()
+    shop.insert(1)
+    for upstream in shop.source, shop.node:
+        shop.replica.replicate_from(upstream)
+        assert shop.wait_refused()
+    shop.replica.stop()  # the remedy in the error
+    (shop.replica.dir / "data/auto.cnf").unlink()
+    shop.replica.start()
+    shop.replica.sql("START REPLICA")
+    wait_for(shop.rows, [1])
+
+
+@flavours(full=BOTH)
+def test_a_replica_is_refused_when_a_server_with_its_id_becomes_the_source(world, protected):
+    twin = world.server("twin", options=[f"--server-id={protected.heir.port}"])
+    protected.cluster.add_user("twin")
+    twin.replicate_from(protected.cluster[1], "twin")
+    twin.catch_up(protected.source)
+    protected.switch(protected.heir, "--assume", "starts-read-only")
+    wait_for(lambda: twin.replica_status()["Replica_IO_Running"], "No")
+    assert "server_id" in twin.replica_status()["Last_IO_Error"]
+
+
+@flavours(default=MARIADB, soak=MARIADB_11)
+def test_a_strict_replica_is_not_served_across_a_gap_at_the_start_of_the_log(world):
+    shop = Shop(world, replica=["--gtid-strict-mode"])
+    own = f"0-{shop.source.port}"
+    shop.source.sql(f"SET GLOBAL gtid_slave_pos = '{own}-11'")  # as after a restore
+    shop.insert(12)
+    shop.follow()
+    shop.set_position(f"{own}-9")
+    for upstream in shop.source, shop.node:
+        shop.replica.replicate_from(upstream)
+        assert shop.wait_refused() == 1236
+    assert not shop.rows()
+    shop.check_served_by_both(f"{own}-11", [12])
+
+
+@flavours(default=MYSQL, soak=OLDER)
+def test_a_new_node_knows_that_its_source_has_no_gtids(world):
+    without_gtids = ["--gtid-mode=OFF", "--enforce-gtid-consistency=OFF"]
+    shop = Shop(world, without_gtids, without_gtids)
+    shop.follow()
+    assert shop.node.value("SELECT @@gtid_mode") == "OFF"
+    shop.replica.replicate_from(shop.node, at=(shop.source.binlogs()[0].name, 4))
+    wait_until(shop.replica.replicates)
+    shop.insert(1)
+    wait_for(shop.rows, [1])
+
+
+@flavours(full=MYSQL)
+def test_a_replica_keeps_running_while_the_source_switches_to_gtids(world):
+    shop = Shop(world, ["--gtid-mode=OFF"], ["--gtid-mode=OFF_PERMISSIVE"], size=3)
+    shop.follow()
+    shop.replica.replicate_from(shop.node, at=(shop.source.binlogs()[0].name, 4))
+    shop.insert(1)
+    wait_for(shop.rows, [1])
+    shop.source.kill_sessions("USER = 'repl' AND COMMAND = 'Sleep'")  # the leader cannot ask at once
+    shop.insert(2, first="".join(f"SET GLOBAL gtid_mode = {m};" for m in ("OFF_PERMISSIVE", "ON_PERMISSIVE", "ON")))
+    wait_for(shop.rows, [1, 2])
+    wait_for(lambda: shop.node.value("SELECT @@gtid_mode"), "ON")
+    assert shop.replica.replicates()
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_replica_does_not_get_what_it_filters_on_the_source(world):
+    shop = Shop(world, replica=["--replicate-events-marked-for-skip=FILTER_ON_MASTER"])
+    shop.follow()
+    shop.insert(1, first="SET skip_replication = 1;")
+    shop.insert(2)
+    shop.check_served_by_both("", [2])
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_replica_at_the_unlogged_position_of_the_source_is_served(world, when):
+    shop = Shop(world)
+    shop.insert(1)
+    if when == "after":
+        shop.follow()
+    shop.source.sql("SET GLOBAL gtid_slave_pos = '0-7-20'")
+    shop.insert(21, 22)
+    if when == "before":
+        shop.follow()
+    shop.check_served_by_both("0-7-20", [21, 22])
+    shop.source.kill()
+    shop.set_position("0-7-20")
+    shop.replica.sql("START REPLICA")
+    wait_for(shop.rows, [21, 22])
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_replica_may_be_ahead_in_a_domain_whose_end_it_has_passed(world):
+    shop = Shop(world, size=3)
+    shop.follow()
+    own = shop.source.port
+    shop.insert(1)
+    shop.insert(2, 3, first="SET gtid_domain_id = 1;")
+    shop.check_served_by_both("0-7-5", [2], f"UNTIL master_gtid_pos = '0-{own}-1,1-{own}-1'")
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_replica_that_ignores_duplicates_may_be_ahead(world):
+    shop = Shop(world, replica=["--gtid-ignore-duplicates"])
+    shop.follow()
+    shop.insert(1)
+    shop.insert(2, first="SET gtid_domain_id = 1;")
+    shop.check_served_by_both(f"0-{shop.source.port}-5", [2])
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_domain_that_the_source_has_deleted_refuses_nobody(world):
+    shop = Shop(world)
+    shop.follow()
+    source, own = shop.source, shop.source.port
+    shop.insert(1, first="SET gtid_domain_id = 1;")
+    shop.insert(2)
+    source.sql("FLUSH BINARY LOGS")
+    shop.node.wait_files_equal(source)
+    wait_until(lambda: source.sql("PURGE BINARY LOGS TO 'mysql-bin.000002'") or len(source.binlogs()) == 1)
+    source.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (1)")
+    shop.insert(3, 4)
+    for position in f"0-{own}-2,1-7-9", f"0-{own}-2,1-{own}-1", f"0-{own}-2":
+        shop.check_served_by_both(position, [4])
+
+
+@flavours(full=MARIADB_11)
+def test_a_replica_can_stop_before_a_transaction(world):
+    shop = Shop(world)
+    shop.follow()
+    shop.insert(1, 2, 3)
+    shop.check_served_by_both("", [1], f"UNTIL SQL_BEFORE_GTIDS = '0-{shop.source.port}-2'")
+
+
+@flavours(full=MYSQL, soak=MYSQL_8_0)
+def test_a_replica_that_lacks_what_the_source_has_imported_is_refused(world):
+    shop = Shop(world)
+    shop.follow()
+    shop.insert(1)
+    imported = "11111111-1111-1111-1111-111111111111:1-5"
+    shop.source.sql(f"SET GLOBAL gtid_purged = '+{imported}'")
+    wait_for(lambda: shop.node.gtids(shop.source), shop.source.gtids())
+    for upstream in shop.source, shop.node:
+        shop.replica.replicate_from(upstream)
+        assert shop.wait_refused() and imported in shop.replica.replica_status()["Last_IO_Error"]
+    shop.replica.sql(f"SET GLOBAL gtid_purged = '+{imported}'; START REPLICA")
+    wait_for(shop.rows, [1])
+
+
+@flavours(full=BOTH)
+def test_a_replica_may_have_a_long_host_name(world):
+    shop = Shop(world, replica=["--report-host=" + "h" * 255])
+    shop.follow()
+    shop.insert(1)
+    shop.replica.replicate_from(shop.node)
+    wait_for(shop.rows, [1], 20)
