@@ -439,10 +439,11 @@ void iterator_note_skipped(struct iterator *r)
     LOCAL_GTIDS(head) = gtid_set_new(FLAVOUR_MARIADB);
     int rv = event_crc_check(&r->format, event, n, em);
     rv = rv ? rv : event_gtid_list_read(&r->format, event, n, head, nullptr, em);
-    if (!rv) {
-        iterator_take_head_state(r, head);
+    if (rv) {
+        return iterator_at_fault(r, rv, em);
     }
-    return rv;
+    iterator_take_head_state(r, head);
+    return iterator_check_head(r, head, em);
 }
 
 /* Prepares to return the large event that ends at r->at in pieces (see iterator_next_piece). */
@@ -478,6 +479,9 @@ int iterator_step(struct iterator *r, bool wanted, struct iterator_event *ev, bo
     }
     if (!rv && r->arriving && h.type == EVENT_GTID_LIST) {
         rv = iterator_read_gtid_list(r, event, h.size, em);
+        if (rv) {
+            return rv;
+        }
     }
     if (!rv && r->look && event_is_gtid(h.type)) {
         if (iterator_find_jump(r, em)) {

@@ -36,9 +36,10 @@ constexpr int ITERATOR_DIVERGED = E_CONTRADICTION;
 /* MariaDB, strict mode: the log has a higher number of the server that wrote the replica's GTID,
  * but not that GTID. */
 constexpr int ITERATOR_HOLE = E_EXISTS;
-/* MariaDB: the replica's position lacks a domain that the source's binlog does not show, so it
- * does not tell whether the replica has that domain's transactions. */
-constexpr int ITERATOR_HIDDEN_DOMAIN = E_REFUSED;
+/* MariaDB: the replica's position does not tell which transactions it lacks. Either it has no GTID
+ * in a domain that the source's binlog does not show, or its GTID is in files of a new source that
+ * the cluster has not copied. The message is for the replica, and has the remedy. */
+constexpr int ITERATOR_UNDECIDABLE = E_REFUSED;
 
 static inline bool iterator_may_retry(int rv)
 {

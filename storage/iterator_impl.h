@@ -163,6 +163,10 @@ void iterator_await_held(struct iterator *r);
 /* Takes the GTID state at the head of the file with which the iterator entered an era after the
  * first one. NULL: the file has none. */
 void iterator_take_head_state(struct iterator *r, const struct gtid_set *head);
+/* Call it after iterator_take_head_state. ITERATOR_UNDECIDABLE: a GTID that is still awaited lies
+ * before that head and in no older era, so the log cannot tell what has followed it. */
+[[nodiscard]] int iterator_check_head(const struct iterator *r, const struct gtid_set *head,
+                                      struct errmsg *em);
 /* Like iterator_await_held, for an iterator that begins inside an era. `state` is that of the
  * source's binlog at its place. */
 void iterator_await_rest(struct iterator *r, const struct gtid_set *state);

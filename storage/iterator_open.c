@@ -259,6 +259,12 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
            !gtid_set_subset(known, before);
 }
 
+static bool lacks_domain_of(void *arg, const struct gtid_set *before)
+{
+    const struct gtid *gtid = arg;
+    return !before || !gtid_set_newest(before, gtid->domain, &(struct gtid){});
+}
+
 /* Gives the GTIDs that the cluster had before the era of this file; NULL in the first era. */
 [[nodiscard]] static int load_held_at(const struct filelist *files, size_t at,
                                       struct gtid_set **held, struct errmsg *em)
@@ -314,15 +320,15 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
     LOCAL_GTIDS(held) = nullptr;
     LOCAL_GTIDS(purged) = nullptr;
     LOCAL_GTIDS(deleted) = gtid_set_new(FLAVOUR_MARIADB);
-    size_t at;
+    size_t file;
     int rv = filelist_search(files, visible,
                              is_inside ? has_more_of_own_domains : has_own_domains_before, have,
-                             &at, em);
-    rv = rv ? rv : filelist_before(files, at, &before, em);
+                             &file, em);
+    rv = rv ? rv : filelist_before(files, file, &before, em);
     if (rv || iterator_has_all_before(have, before)) {
         return rv == E_NOTFOUND ? 0 : rv;
     }
-    rv = load_held_at(files, at, &held, em);
+    rv = load_held_at(files, file, &held, em);
     rv = rv ? rv : filelist_before(files, filelist_after_gap(files), &purged, em);
     if (rv) {
         return rv;
@@ -330,7 +336,7 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
     char name[GTID_TEXT_SIZE] = "";
     struct gtid last, other;
     bool newest;
-    for (at = 0; gtid_set_next(before, &at, &last, &newest);) {
+    for (size_t at = 0; gtid_set_next(before, &at, &last, &newest);) {
         if (!newest || gtid_set_newest(have, last.domain, &other)) {
             continue;
         }
@@ -340,10 +346,14 @@ static bool has_more_of_own_domains(void *arg, const struct gtid_set *before)
         } else if (is_deleted || (is_inside && gtid_unlogged_in(before, last.domain))) {
             gtid_text(&last, name, sizeof name);
         } else {
-            return 0;
+            /* The replica needs this domain from its beginning, so it starts in an older file. */
+            rv = filelist_search(files, file, lacks_domain_of, &last, &file, em);
+            return !rv                ? add_hidden_domains(files, file + 1, have, is_inside, em)
+                   : rv == E_NOTFOUND ? 0
+                                      : rv;
         }
     }
-    return name[0] ? err_set(em, ITERATOR_HIDDEN_DOMAIN, MSG_DOMAIN_MISSING, name)
+    return name[0] ? err_set(em, ITERATOR_UNDECIDABLE, MSG_DOMAIN_MISSING, name)
                    : gtid_set_union(have, deleted);
 }
 

@@ -22,6 +22,11 @@
 #include "protocol/base/mem.h"
 #include "protocol/binlog/gtid.h"
 
+/* clang-format off */
+#define MSG_BEFORE_PROMOTION \
+    "The replica's GTID %s is only in the binlog that a server wrote before its promotion. Replicate from that server until the replica has caught up, and then move it to a node"
+/* clang-format on */
+
 static bool is_at_or_after(const struct gtid *gtid, const struct gtid *other)
 {
     return gtid->server == other->server && gtid->gno >= other->gno;
@@ -51,7 +56,8 @@ static void note_seen_state(struct awaited *a, const struct gtid_set *state)
     if (state && a->end.flavour && gtid_set_contains(state, &a->end)) {
         a->end.flavour = FLAVOUR_NONE;
     }
-    while (state && gtid_set_next(state, &at, &pair, nullptr)) {
+    /* A state that has a foreign domain is from before the source deleted it. */
+    while (state && a->start != GTID_START_FOREIGN && gtid_set_next(state, &at, &pair, nullptr)) {
         note_seen_gtid(a, &pair);
     }
 }
@@ -175,6 +181,20 @@ void iterator_take_head_state(struct iterator *r, const struct gtid_set *head)
     iterator_drop_reached(r, head);
 }
 
+int iterator_check_head(const struct iterator *r, const struct gtid_set *head, struct errmsg *em)
+{
+    char text[GTID_TEXT_SIZE];
+    for (size_t i = 0; r->by_gtid && i < r->n_unreached; i++) {
+        const struct awaited *a = &r->unreached[i];
+        if (gtid_set_contains(head, &a->gtid) &&
+            !(r->held && gtid_set_contains(r->held, &a->gtid))) {
+            gtid_text(&a->gtid, text, sizeof text);
+            return err_set(em, ITERATOR_UNDECIDABLE, MSG_BEFORE_PROMOTION, text);
+        }
+    }
+    return 0;
+}
+
 /* For a replica by file and position that has entered a new era: did the new source write this
  * transaction itself, at a place where the iterator still awaits a GTID that the cluster had? Then
  * the server did so before it became the source, in whatever domain, and the transaction is left
@@ -279,6 +299,7 @@ void iterator_set_start(struct iterator *r, uint32_t domain, enum gtid_start sta
     for (size_t i = 0; i < r->n_unreached; i++) {
         if (r->unreached[i].gtid.domain == domain) {
             r->unreached[i].start = start;
+            r->unreached[i].passed = r->unreached[i].passed && start != GTID_START_FOREIGN;
         }
     }
 }

@@ -179,6 +179,8 @@ static void dump_iterator_failed(struct dump *d, int rv, const struct errmsg *em
         dump_drop(d, rv, em);
     } else if (rv == ITERATOR_DIVERGED || rv == ITERATOR_HOLE) {
         dump_fail_gtid(d, rv, iterator_missing_gtid(d->iterator));
+    } else if (rv == ITERATOR_UNDECIDABLE) {
+        dump_fail_because(d, em);
     } else if (rv == ITERATOR_PURGED && d->gtid_flavour == FLAVOUR_NONE) {
         /* The next file was purged. Only a replica that reads by position gets this error. One that
          * reads by GTID may lack nothing: perhaps it was ahead of this node, which has fetched

@@ -52,6 +52,22 @@ void dump_current(struct dump *d, const char *why_not)
     dump_admit(d);
 }
 
+/* A node that lags may have a false reason to refuse a replica. False: it catches up first, or
+ * cannot, and has closed the connection. */
+static bool may_refuse(struct dump *d, const char *why)
+{
+    struct errmsg em;
+    if (!d->has_caught_up) {
+        catch_up(d);
+        return false;
+    }
+    if (d->unconfirmed) {
+        dump_drop(d, err_set(&em, E_AGAIN, "%s", why), &em);
+        return false;
+    }
+    return true;
+}
+
 /* ---- the source's identity ---- */
 
 /* A gate replays the log on the source itself, under another server_id. */
@@ -62,31 +78,67 @@ static bool has_identity_of(const struct dump *d, const struct entry_origin *sou
                              !(d->session->sql.roles & ROLE_GATE && !d->session->sql.by_socket)));
 }
 
-/* On a node that lags, the replica may be the former source. */
-static void refuse_twin(struct dump *d, const struct entry_origin *source)
-{
-    struct errmsg em;
-    if (!d->has_caught_up) {
-        catch_up(d);
-    } else if (d->unconfirmed) {
-        dump_drop(d, err_set(&em, E_AGAIN, "it has the server_id or server_uuid of the source"),
-                  &em);
-    } else {
-        dump_fail_twin(d, d->server_id == source->server_id);
-    }
-}
-
-bool dump_meets_twin(struct dump *d, const struct iterator_event *format)
+bool dump_must_ask_again(struct dump *d, uint64_t era, const uint8_t *fde, size_t n)
 {
     struct event_header header;
     struct errmsg em;
-    if (!d->is_server || !d->admitted_era || format->era <= d->admitted_era ||
-        event_peek(format->bytes, format->n, &header, nullptr) ||
-        header.server_id != d->server_id) {
+    if (!d->is_server || !d->admitted_era || era <= d->admitted_era) {
         return false;
     }
-    dump_drop(d, err_set(&em, E_AGAIN, "it has the server_id of the new source"), &em);
-    return true;
+    bool is_twin = !event_peek(fde, n, &header, nullptr) && header.server_id == d->server_id;
+    if (is_twin || d->ahead) {
+        dump_drop(d,
+                  err_set(&em, E_AGAIN,
+                          is_twin ? "it has the server_id of the new source"
+                                  : "it has GTIDs that the new source may lack"),
+                  &em);
+    }
+    return is_twin || d->ahead;
+}
+
+/* ---- file names that several sources have used ---- */
+
+/* Returns the result of opening the replica's file and position in this era. */
+static int try_place(const struct dump *d, uint64_t era)
+{
+    struct iterator *iterator;
+    struct errmsg em;
+    int rv = iterator_open_position(&d->session->worker->sub, era, d->file, d->position, &iterator,
+                                    &em);
+    iterator_close(iterator);
+    return rv;
+}
+
+static bool is_missing(int rv)
+{
+    return rv == ITERATOR_UNKNOWN_FILE || rv == ITERATOR_BEYOND || rv == ITERATOR_BAD_POSITION;
+}
+
+/* Returns the former era that has the replica's place, if the present source has used the same
+ * file name, and this node does not have the place from that source. Otherwise returns 0. Nothing
+ * tells which of the two files such a replica means, and the wrong one would lose transactions. */
+static uint64_t find_namesake(const struct dump *d)
+{
+    struct store_sub *sub = &d->session->worker->sub;
+    const struct fileset_entry *end;
+    struct filelist_file oldest;
+    uint64_t offset;
+    if (d->mode == DUMP_BY_GTIDS || !d->is_server || d->named_era || d->era ||
+        !store_sub_visible_end(sub, &end, &offset) ||
+        dump_file_order(d->file, end->file->name) != FILE_NOT_LATER) {
+        return 0;
+    }
+    uint64_t present = end->file->era;
+    filelist_get(sub->fileset->files, 0, &oldest);
+    if (oldest.era == present || !is_missing(try_place(d, present))) {
+        return 0;
+    }
+    for (uint64_t era = present; era-- > oldest.era;) {
+        if (!is_missing(try_place(d, era))) {
+            return era;
+        }
+    }
+    return 0;
 }
 
 /* ---- MySQL's gtid_mode ---- */
@@ -176,8 +228,15 @@ static void admit_gtid_set(struct dump *d, const struct serve_held *held)
 void dump_held(struct dump *d, const struct serve_held *held)
 {
     d->admitted_era = held->era;
+    uint64_t namesake = find_namesake(d);
     if (held->era && has_identity_of(d, &held->source)) {
-        refuse_twin(d, &held->source);
+        if (may_refuse(d, "it has the server_id or server_uuid of the source")) {
+            dump_fail_twin(d, d->server_id == held->source.server_id);
+        }
+    } else if (namesake) {
+        if (may_refuse(d, "it asks for a file name that two sources have used")) {
+            dump_fail_namesake(d, namesake);
+        }
     } else if (d->mode != DUMP_BY_GTIDS) {
         begin_to_send(d);
     } else if (d->gtid_flavour == FLAVOUR_MARIADB && held->logged) {

@@ -40,6 +40,8 @@
     "Error: connecting slave requested to start from GTID %s, which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it probably means that the slave has diverged due to executing extra erroneous transactions"
 #define MSG_REPLICA_WOULD_DIFFER \
     "%s. They are %s. No other server has them, so this replica would always differ from the others. To see what they contain, run on a node: holdfast check HOST."
+#define MSG_TWO_FILES_WITH_ONE_NAME \
+    "The present source and a former one have both used this file name. If the position is from the former source, ask for the file '%llu/%s'. Otherwise replicate from the present source until the replica has caught up"
 #define MSG_ACCOUNT_IS_LIMITED \
     "This account is limited to some tables, so this server could never become the source. Use another account, or run on a node: holdfast sql 'ALTER SERVER %lu READS FILTERED'"
 #define MSG_FILE_IS_DAMAGED \
@@ -172,7 +174,7 @@ void dump_fail_purged(struct dump *d)
     fail_with_text(d, PLACE_NONE, MSG_SOURCE_HAS_PURGED, buf_cstr(&have), buf_cstr(&lacking));
 }
 
-void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why)
+void dump_fail_because(struct dump *d, const struct errmsg *why)
 {
     fail_with_text(d, PLACE_NONE, "%s", why->text);
 }
@@ -228,6 +230,11 @@ void dump_fail_twin(struct dump *d, bool has_same_id)
     } else {
         fail_with_text(d, PLACE_NONE, MSG_SAME_SERVER_UUID, d->uuid);
     }
+}
+
+void dump_fail_namesake(struct dump *d, uint64_t era)
+{
+    fail_with_text(d, PLACE_NONE, MSG_TWO_FILES_WITH_ONE_NAME, (unsigned long long)era, d->file);
 }
 
 void dump_fail_era(struct dump *d, uint64_t next, const char *file)

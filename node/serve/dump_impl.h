@@ -195,15 +195,19 @@ void dump_close(struct dump *d);
 
 /* Begins the checks that precede the first event. The dump may be over afterwards. */
 void dump_admit(struct dump *d);
-/* Call it for each format description. True: a new source has the replica's server_id, and the dump
- * is over. */
-bool dump_meets_twin(struct dump *d, const struct iterator_event *format);
+/* Call it with the format description of each file. True: the file is from a new source that may
+ * refuse the replica. Then the dump is over, and the replica is judged when it connects again. */
+bool dump_must_ask_again(struct dump *d, uint64_t era, const uint8_t *fde, size_t n);
 /* The gtid_mode by which a MySQL source would judge this file's events. NULL: none applies. */
 const char *dump_gtid_mode_since(const struct dump *d, uint64_t era, const char *file);
 
 /* ---- dump_start.c */
 
 uint64_t dump_number(const struct session *s, const char *variable); /* 0 if it is not set */
+
+/* A server writes only files with one base name, in the order of their numbers. */
+enum file_order { FILE_UNRELATED, FILE_NOT_LATER, FILE_LATER };
+enum file_order dump_file_order(const char *name, const char *other);
 
 /* Makes a dump from the command. NULL: the client got an error; the session may be over. */
 [[nodiscard]] struct dump *dump_new(struct session *session, const struct packet *packet);
@@ -361,7 +365,9 @@ void dump_fail_limit(struct dump *d);
 void dump_fail_unmarked(struct dump *d);
 void dump_fail_filter(struct dump *d, uint64_t at, const struct errmsg *why);
 void dump_fail_purged(struct dump *d);
-void dump_fail_hidden_domain(struct dump *d, const struct errmsg *why);
+/* `era` has a file with the name that the replica asks for, and so has a later source. */
+void dump_fail_namesake(struct dump *d, uint64_t era);
+void dump_fail_because(struct dump *d, const struct errmsg *why);
 /* MariaDB: the log lacks this GTID. iterator_code: ITERATOR_DIVERGED or ITERATOR_HOLE */
 void dump_fail_gtid(struct dump *d, int iterator_code, const struct gtid *gtid);
 void dump_fail_errant(struct dump *d, const struct gtid_set *gtids);

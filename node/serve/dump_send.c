@@ -288,6 +288,8 @@ static void put_wanted_event(struct dump *d, const struct iterator_event *ev,
     d->inside = ev->inside;
     if (!d->skips_replication || !(event_flags(ev->bytes) & EVENT_FLAG_SKIP)) {
         dump_put_content(d, ev);
+    } else {
+        (void)dump_rewrite(d, ev, format); /* MariaDB fails there before it looks at the flag */
     }
 }
 
@@ -303,7 +305,7 @@ void dump_put_event(struct dump *d, const struct iterator_event *ev)
     if (ev->new_file && format->flavour == FLAVOUR_MYSQL) {
         apply_gtid_mode(d, ev);
     }
-    if ((ev->type == EVENT_FORMAT_DESCRIPTION && dump_meets_twin(d, ev)) ||
+    if ((ev->new_file && dump_must_ask_again(d, ev->era, fde, n)) ||
         (d->limit.era && !ev->left_out && dump_limit_withholds(d, ev))) {
         return;
     }

@@ -56,6 +56,17 @@ void dump_enter(struct dump *d, enum dump_phase next)
     return true;
 }
 
+enum file_order dump_file_order(const char *name, const char *other)
+{
+    size_t base, other_base;
+    unsigned long long number, other_number;
+    if (!split_name(name, &base, &number) || !split_name(other, &other_base, &other_number) ||
+        base != other_base || memcmp(name, other, base) != 0) {
+        return FILE_UNRELATED;
+    }
+    return number > other_number ? FILE_LATER : FILE_NOT_LATER;
+}
+
 /* The place that the replica asks for does not exist here. Could it exist later, when the source
  * has written more? new_file: the whole file is missing, so the question is whether the source
  * could create it. Otherwise only the position is missing, so the question is whether this file
@@ -64,17 +75,13 @@ static bool place_may_come(struct dump *d, bool new_file)
 {
     const struct fileset_entry *end;
     uint64_t offset;
-    size_t base, our_base;
-    unsigned long long number, our_number;
     if (!store_sub_visible_end(&d->session->worker->sub, &end, &offset)) {
         return new_file;
     }
     if (d->named_era && d->named_era != end->file->era) {
         return false;
     }
-    return new_file ? split_name(d->file, &base, &number) &&
-                          split_name(end->file->name, &our_base, &our_number) && base == our_base &&
-                          memcmp(d->file, end->file->name, base) == 0 && number > our_number
+    return new_file ? dump_file_order(d->file, end->file->name) == FILE_LATER
                     : strcmp(end->file->name, d->file) == 0;
 }
 
@@ -216,7 +223,7 @@ static void iterator_not_opened(struct dump *d, int rv, const struct errmsg *em)
         }
         break;
     case ITERATOR_PURGED: dump_fail_purged(d); break;
-    case ITERATOR_HIDDEN_DOMAIN: dump_fail_hidden_domain(d, em); break;
+    case ITERATOR_UNDECIDABLE: dump_fail_because(d, em); break;
     default: dump_drop(d, rv, em); break;
     }
 }

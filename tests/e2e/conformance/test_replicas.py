@@ -1,5 +1,7 @@
 """Real replicas with unusual settings or positions. Each is first attached to the source, which shows what is right."""
 
+import re
+
 import pytest
 
 from harness import (
@@ -17,6 +19,16 @@ from harness import (
 )
 
 TABLE = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)"
+FATAL = 1236, 13114  # how replicas of MariaDB and of MySQL show error 1236
+
+
+def rows_of(server):
+    return [row for (row,) in server.sql("SELECT id FROM d.t ORDER BY id")]
+
+
+def wait_refused(replica):
+    wait_for(lambda: replica.replica_status()["Replica_IO_Running"], "No")
+    return replica.replica_status()["Last_IO_Errno"]
 
 
 class Shop:
@@ -42,15 +54,14 @@ class Shop:
         self.source.sql(first + "".join(f"INSERT INTO d.t VALUES ({row});" for row in ids))
 
     def rows(self, server=None):
-        return [row for (row,) in (server or self.replica).sql("SELECT id FROM d.t ORDER BY id")]
+        return rows_of(server or self.replica)
 
     def set_position(self, position):
         self.replica.sql(f"STOP REPLICA; RESET MASTER; SET GLOBAL gtid_slave_pos = '{position}'")
         self.replica.locally("DELETE FROM d.t")
 
     def wait_refused(self):
-        wait_for(lambda: self.replica.replica_status()["Replica_IO_Running"], "No")
-        return self.replica.replica_status()["Last_IO_Errno"]
+        return wait_refused(self.replica)
 
     def check_served_by_both(self, position, rows, then=""):
         for upstream in self.source, self.node:
@@ -97,15 +108,97 @@ def test_a_replica_with_the_server_uuid_of_the_source_is_refused(world):
     wait_for(shop.rows, [1])
 
 
+@pytest.mark.parametrize("by", ["gtid", "position"])
 @flavours(full=BOTH)
-def test_a_replica_is_refused_when_a_server_with_its_id_becomes_the_source(world, protected):
+def test_a_replica_is_refused_when_a_server_with_its_id_becomes_the_source(world, protected, by):
     twin = world.server("twin", options=[f"--server-id={protected.heir.port}"])
     protected.cluster.add_user("twin")
-    twin.replicate_from(protected.cluster[1], "twin")
-    twin.catch_up(protected.source)
+    twin.replicate_from(protected.cluster[1], "twin", at=protected.source.position() if by == "position" else None)
+    wait_until(lambda: twin.replicates() and twin.replica_status()["Source_Server_Id"])
     protected.switch(protected.heir, "--assume", "starts-read-only")
-    wait_for(lambda: twin.replica_status()["Replica_IO_Running"], "No")
-    assert "server_id" in twin.replica_status()["Last_IO_Error"]
+    protected.source.sql(TABLE)
+    assert wait_refused(twin) and "server_id" in twin.replica_status()["Last_IO_Error"]
+
+
+@flavours(full=MYSQL)
+def test_a_replica_is_refused_when_the_server_whose_lost_commit_it_has_is_the_source_again(world, protected):
+    def alarms():
+        return [alarm["acknowledged"] for alarm in cluster.json("alarm", "list") if alarm["kind"] == "errant_replica"]
+
+    cluster, heir = protected.cluster, protected.heir
+    old = protected.source
+    protected.switch(heir, "--assume", "starts-read-only")
+    replica = world.server("replica")
+    uuid = old.value("SELECT @@server_uuid")
+    lost = f"{uuid}:{int(re.search(uuid + r':1-(\d+)', heir.gtids())[1]) + 1}"
+    replica.sql(f"SET gtid_next = '{lost}'; BEGIN; COMMIT")
+    cluster.add_user("ahead")
+    replica.replicate_from(cluster[1], "ahead")
+    replica.catch_up(heir)
+    wait_for(alarms, [False])
+
+    protected.switch(old, "--assume", "starts-read-only")
+    assert wait_refused(replica) in FATAL
+    old.sql(TABLE)  # the lost GTID now names another transaction
+    replica.sql("START REPLICA")
+    holds_for(lambda: alarms() == [False], 3)
+
+
+@flavours(full=MARIADB, soak=MARIADB_11)
+def test_a_replica_at_a_local_gtid_of_the_new_source_skips_nothing(world, protected):
+    old, heir = protected.source, protected.heir
+    old.sql(TABLE)
+    heir.add_user("chained", logged=False)
+    chained = world.server("chained")
+    chained.replicate_from(heir, "chained")
+    chained.catch_up(old)
+    heir.sql("FLUSH TABLES")
+    chained.catch_up(heir)
+    chained.sql("STOP REPLICA")
+    old.sql("INSERT INTO d.t VALUES (1); INSERT INTO d.t VALUES (2)")
+    heir.catch_up(old)
+    heir.sql("FLUSH LOCAL BINARY LOGS")
+    protected.switch(heir, "--assume", "starts-read-only", "--allow-errant")
+    heir.sql("INSERT INTO d.t VALUES (3)")
+
+    protected.cluster.add_user("chained")
+    chained.replicate_from(protected.cluster[1], "chained")
+    assert wait_refused(chained) in FATAL and rows_of(chained) == []
+    chained.replicate_from(heir, "chained")  # the remedy in the error
+    wait_for(lambda: rows_of(chained), [1, 2, 3])
+    chained.replicate_from(protected.cluster[1], "chained")
+    heir.sql("INSERT INTO d.t VALUES (4)")
+    wait_for(lambda: rows_of(chained), [1, 2, 3, 4])
+
+
+@flavours(full=BOTH)
+def test_a_file_name_that_two_sources_have_used_is_not_guessed(world, protected):
+    def rotate(server):
+        server.sql("FLUSH LOCAL BINARY LOGS")
+        return server.position()[0]
+
+    old, heir, node = protected.source, protected.heir, protected.cluster[1]
+    old.sql(TABLE)
+    heir.catch_up(old)
+    while old.position()[0] != heir.position()[0]:
+        rotate(min(old, heir, key=lambda server: server.position()))
+    place = rotate(heir), 4  # of a dump of the heir
+    old.sql("INSERT INTO d.t VALUES (1)")
+    assert rotate(old) == place[0]
+    old.sql("INSERT INTO d.t VALUES (2)")
+    heir.catch_up(old)
+    rotate(heir)
+    protected.switch(heir, "--assume", "starts-read-only")
+    heir.sql("INSERT INTO d.t VALUES (3)")
+
+    replica = world.server("by-position")
+    replica.locally(TABLE)
+    protected.cluster.add_user("reader")
+    replica.replicate_from(node, "reader", at=place)
+    assert wait_refused(replica) in FATAL and rows_of(replica) == []
+    [former] = re.findall(r"'(\d+/[^']+)'", replica.replica_status()["Last_IO_Error"])
+    replica.replicate_from(node, "reader", at=(former, 4))  # the remedy, had the place been the old source's
+    wait_for(lambda: rows_of(replica), [2, 3])
 
 
 @flavours(default=MARIADB, soak=MARIADB_11)

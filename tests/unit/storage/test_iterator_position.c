@@ -214,10 +214,11 @@ static void gives(const struct file *files, const char *start, const char *want)
         rv = rv ? rv : show(r, &out);
         if (rv) {
             buf_printf(&out, "%s%s", out.len ? " " : "",
-                       rv == ITERATOR_DIVERGED ? "diverged"
-                       : rv == ITERATOR_HOLE   ? "hole"
-                       : rv == ITERATOR_PURGED ? "purged"
-                                               : em.text);
+                       rv == ITERATOR_DIVERGED           ? "diverged"
+                       : rv == ITERATOR_HOLE             ? "hole"
+                       : rv == ITERATOR_PURGED           ? "purged"
+                       : rv == ITERATOR_UNDECIDABLE && r ? "undecidable"
+                                                         : em.text);
         }
         gtid_set_free(have);
     }
@@ -259,6 +260,16 @@ static void a_load_in_older_files_is_past(void)
     gives(files, "0-1-4", "0-2-101");
     gives(files, "0-1-3", "0-1-4 0-2-101");
     gives(files, "end of 1", "0-2-101");
+}
+
+/* Server 2 wrote 0-2-3 as a replica, in a file that the cluster has not copied. */
+static void a_gtid_in_no_file_does_not_hide_the_old_era(void)
+{
+    static const struct file files[] = {
+        {1, "", "", "0-1-1 0-1-2 0-1-3 0-1-4"}, {2, "0-1-4", "0-2-3,0-1-4", "0-2-5"}, {.era = 0}};
+    gives(files, "0-2-3", "undecidable");
+    gives(files, "0-1-3", "0-1-4 0-2-5");
+    gives(files, "0-2-5", "");
 }
 
 /* The new source's files are still being copied, and so far have nothing new. No replica is
@@ -357,6 +368,16 @@ static void a_deleted_domain_is_ignored_unless_the_replica_may_need_it(void)
     gives(files + 1, "0-1-2", "0-1-3 0-1-4");
     gives(files + 1, "0-1-2,7-1-1", "0-1-3 0-1-4");
     gives(files + 1, "0-1-1", "purged");
+}
+
+static void a_replica_may_lack_a_deleted_domain_and_a_new_one(void)
+{
+    static const struct file files[] = {
+        {1, "0-1-1,7-1-2", "0-1-1,7-1-2", "0-1-2"},
+        {1, "0-1-2,7-0-2,7-1-2", "0-1-2", "9-1-1 0-1-3"},
+        {1, "0-1-3,7-0-2,7-1-2,9-1-1", "0-1-3,9-1-1", "0-1-4 0-1-5"},
+        {.era = 0}};
+    gives(files, "0-1-4", "9-1-1 0-1-5");
 }
 
 /* The older era was purged. */
@@ -522,4 +543,6 @@ UNIT_MAIN("iterator_position", UNIT_TEST(a_search_enters_an_era_whose_file_is_st
           UNIT_TEST(each_domain_has_its_own_order), UNIT_TEST(back_to_the_first_server),
           UNIT_TEST(a_source_that_logs_only_its_own), UNIT_TEST(only_the_new_era_is_left),
           UNIT_TEST(a_strict_replica_is_not_served_across_a_gap_at_the_start),
-          UNIT_TEST(a_deleted_domain_is_ignored_unless_the_replica_may_need_it))
+          UNIT_TEST(a_deleted_domain_is_ignored_unless_the_replica_may_need_it),
+          UNIT_TEST(a_replica_may_lack_a_deleted_domain_and_a_new_one),
+          UNIT_TEST(a_gtid_in_no_file_does_not_hide_the_old_era))
