@@ -175,6 +175,16 @@ static const struct alarm *judge_alarm(const struct control *control, const char
     return nullptr;
 }
 
+/* Can the cluster's GTIDs prove that the replica of this alarm has nothing errant any more? Not if
+ * the replica has got GTIDs of the present source that this server has lost, for example by a
+ * rebuild: the source gives them to new transactions, and the replica skips those. */
+static bool may_end(const struct control *control, const struct alarm *a)
+{
+    const struct state_era *era = state_era(cluster_state(control->cluster));
+    const char *source = era ? era->origin.uuid : "";
+    return !source[0] || !strstr(a->from, source) || !strcmp(a->to, source);
+}
+
 static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
 {
     struct wall_time now = env_wall(c->control->loop);
@@ -190,6 +200,7 @@ static void put_alarm(const struct judge_run *c, struct entry_alarm *e)
     e->alarm.until = now;
     snprintf(e->alarm.source, sizeof e->alarm.source, "%s", c->what.name);
     format_errant(c, e->alarm.from, sizeof e->alarm.from);
+    snprintf(e->alarm.to, sizeof e->alarm.to, "%s", c->what.uuid);
     /* The number of errant transactions may be unknown: MariaDB's GTID state has only the last
      * sequence number of each server, not the first. */
     char count[24] = "";
@@ -318,7 +329,7 @@ static void judge_here(struct control *control, const struct judge_case *what, j
     const struct alarm *before = gtid_set_is_empty(c->what.set)
                                      ? judge_alarm(c->control, c->what.name)
                                      : nullptr;
-    if (before) {
+    if (before && may_end(control, before)) {
         propose_end(c, before);
     } else if (gtid_set_is_empty(c->what.set)) {
         judge_end(c, nullptr);
@@ -342,7 +353,7 @@ void errant_renew(struct control *control)
     }
     for (const struct alarm *a = state->alarms; a < state->alarms + state->n_alarms; a++) {
         LOCAL_GTIDS(named) = gtid_set_new(FLAVOUR_MYSQL); /* only MySQL's GTIDs can be filled in */
-        if (a == judge_alarm(control, a->source) && a->from[0] &&
+        if (a == judge_alarm(control, a->source) && may_end(control, a) && a->from[0] &&
             !gtid_set_parse(named, a->from, strlen(a->from), nullptr) &&
             gtid_set_flavour(state->executed) == FLAVOUR_MYSQL &&
             gtid_set_subset(named, state->executed)) {

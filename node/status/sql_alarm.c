@@ -17,9 +17,11 @@ void sql_show_alarms(struct sql_call *call)
         char since[SQL_TIME_SIZE], until[SQL_TIME_SIZE];
         sql_time_text(a->since, since);
         sql_time_text(a->until, until);
+        bool has_uuid = a->kind == ALARM_ERRANT_REPLICA && strcmp(a->to, ALARM_NONE_LEFT) != 0;
+        const char *to = has_uuid ? "" : a->to;
         TABLE_ROW(table, a->id, alarm_kind_text(a->kind), time_is_set(a->until) ? "ended" : "open",
                   a->acknowledged ? "yes" : "no", since, time_is_set(a->until) ? until : nullptr,
-                  a->source, a->from, time_is_set(a->until) ? a->to : nullptr, a->text);
+                  a->source, a->from, time_is_set(a->until) ? to : nullptr, a->text);
     }
     reply_rows(call->reply, table);
 }

@@ -251,8 +251,8 @@ struct alarm {
      * transactions that only it has. Ends in "..." if it is too long. For a loss window whose
      * transactions are in no binlog: ALARM_UNLOGGED. */
     char from[512];
-    /* The GTIDs, or file:position, when the alarm ended. For an errant replica: ALARM_NONE_LEFT,
-     * when it no longer has transactions of its own. */
+    /* The GTIDs, or file:position, when the alarm ended. For an errant replica: its server_uuid,
+     * and ALARM_NONE_LEFT when it no longer has transactions of its own. */
     char to[512];
     char text[512];
 };
