@@ -62,6 +62,7 @@ bool check_may_be_waived(enum check_id id, enum mode mode)
     case CHECK_log_bin:
     case CHECK_plugin:
     case CHECK_one_ack:
+    case CHECK_imported:
     case CHECK_cluster_account: return false;
     default: return !check_is_for_relaxing(id);
     }

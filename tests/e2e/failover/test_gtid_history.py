@@ -215,6 +215,23 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
     topology.check_all_equal()
 
 
+@flavours(full=MYSQL)
+def test_a_failover_after_an_import_needs_its_gtids_and_takes_no_waiver(world, protected):
+    old, new, _ = protected.servers
+    add_gtids = "SET GLOBAL gtid_purged = '+aaaaaaaa-1111-1111-1111-111111111111:1-50'"
+    old.sql(add_gtids)
+    protected.cluster.wait_variable("gtid_imported", ":1-50$")
+    new.sql("STOP REPLICA")
+    old.sql("CREATE DATABASE missed")
+    old.kill()
+    protected.cluster.wait_variable("source_phase", "off|wait|connecting|preparing")
+    protected.refused("imported", "failover", new)
+    assert protected.ops("failover", new, "--waive", "imported", check=False).status == 2
+    new.sql(f"{add_gtids}; START REPLICA")  # the remedy
+    protected.promote(new)
+    assert new.sql("SHOW DATABASES LIKE 'missed'")
+
+
 @flavours(full=MARIADB, soak=BOTH)
 def test_a_source_that_is_promoted_by_hand_must_drop_its_old_channel(world, protected):
     old, new, _ = protected.servers
