@@ -20,12 +20,14 @@ from .mirror import Mirror
 
 PORTS = 60  # for the servers of one run of a suite; as many follow them for the detours
 DUMP_COMMANDS = b"\0\x12", b"\0\x1e"  # with their sequence number
+REFUSAL = b"\xff\xd4\x04#HY000"  # the beginning of error 1236
+DUMP_THREADS = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"
 EVENTS_OF_A_HEAD = 3  # a dump with no more events than these has had no transaction
 LAST_EVENTS_TIME = 0.2  # seconds for the readers to get what the source has sent before it ended the dump
 
 
-def pass_bytes(client, server, look=lambda data: None):
-    """Returns the socket that has ended first. `look` sees what the client sends."""
+def pass_bytes(client, server, look):
+    """Returns the socket that has ended first. look(sender, data) sees everything before it is passed on."""
     for end in client, server:
         end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     waiting = select.poll()
@@ -41,8 +43,7 @@ def pass_bytes(client, server, look=lambda data: None):
                 data = b""
             if not data:
                 return end
-            if end is client:
-                look(data)
+            look(end, data)
             try:
                 other.sendall(data)
             except OSError:
@@ -109,10 +110,20 @@ class Detour:
                 self.world.note(f"the cluster cannot have the account {user}: {error}")
         self.accounts = accounts
 
+    def log_in(self):
+        return Session(host="127.0.0.1", port=self.port, user="root", timeout=20)
+
+    def is_listening(self):
+        try:
+            with self.log_in():
+                return True
+        except SqlError, OSError:
+            return False
+
     def prepare(self):
         """Returns the port at which a reader is served. It is the server's own if the cluster cannot follow it."""
         try:
-            with Session(host="127.0.0.1", port=self.port, user="root", timeout=20) as source:
+            with self.log_in() as source:
                 source.sql("SET sql_mode = ''")
                 if not self.mirror:
                     self.start_cluster()
@@ -123,7 +134,26 @@ class Detour:
             self.world.note(f"a reader gets no node for port {self.port}: {error!r}")
             return self.port
 
+    def leave(self, reader, is_refused=False):
+        """A source ends its dump thread when it refuses a reader. If the reader leaves, the thread lingers."""
+        with self.lock:
+            if self.readers == {reader} and self.mirror:
+                self.mirror.stop()
+                if is_refused:
+                    self.end_dump_threads()
+            self.readers.discard(reader)
+
+    def end_dump_threads(self):
+        with contextlib.suppress(SqlError, OSError), self.log_in() as source:
+            for (thread,) in source.sql(DUMP_THREADS):
+                source.sql(f"KILL {thread}")
+            wait_until(lambda: not source.sql(DUMP_THREADS))
+
     def serve_reader(self, reader):
+        def look(sender, data):
+            if sender is not reader and port != self.port and REFUSAL in data:
+                self.leave(reader, is_refused=True)
+
         test = self.detours.current_test()
         with self.lock:
             port = self.prepare()
@@ -134,20 +164,18 @@ class Detour:
                     self.detours.bypassed.add(test)
                 else:
                     self.detours.tests[self.mirror.node, upstream.getsockname()[1]].append(test)
-                pass_bytes(reader, upstream)
+                pass_bytes(reader, upstream, look)
         finally:
             with contextlib.suppress(OSError):
                 reader.shutdown(socket.SHUT_RDWR)
-            with self.lock:
-                self.readers.remove(reader)
-                if self.mirror and not self.readers:
-                    self.mirror.stop()
+            self.leave(reader)
 
     def serve_cluster(self, link):
         commands = set()
         with socket.create_connection(("127.0.0.1", self.port)) as source:
-            ended = pass_bytes(link, source, lambda data: commands.add(data[3:5]))
-        if ended is source and commands.intersection(DUMP_COMMANDS):
+            ended = pass_bytes(link, source, lambda sender, data: sender is link and commands.add(data[3:5]))
+        # A source that shuts down sends a last packet, and the cluster may then be the first to close.
+        if commands.intersection(DUMP_COMMANDS) and (ended is source or not self.is_listening()):
             readers = self.readers.copy()
             self.world.note(f"the server at port {self.port} has ended its dump")
             time.sleep(LAST_EVENTS_TIME)

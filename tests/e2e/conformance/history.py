@@ -80,7 +80,7 @@ class History:
     def follow(self):
         print("    the cluster follows")
         with self.source.connect() as session:
-            self.mirror.update(session)
+            assert self.mirror.update(session)
 
     def stop_following(self):
         self.mirror.stop()

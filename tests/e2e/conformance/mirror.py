@@ -36,7 +36,7 @@ class Mirror:
         self.leader = self.cluster.leader()
         self.leader.sql(
             f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={port}, {login}, SOURCE_SSL=0, "
-            "SOURCE_ACKNOWLEDGE='on'"
+            "GET_SOURCE_PUBLIC_KEY=1, SOURCE_ACKNOWLEDGE='on'"
         )
         self.seen = {}  # the server's files at the last update, opened so that their inodes are not used again
         self.resets = 0
@@ -85,6 +85,8 @@ class Mirror:
                 return "copied"
             return link["Last_IO_Error"]
 
+        if self.leader.rows("SHOW REPLICA STATUS")[0]["Last_IO_Error"]:  # it may be from before the server's restart
+            self.stop()
         self.leader.sql("START REPLICA")
         if (error := wait_until(outcome, 300)) != "copied":
             self.world.note(f"the cluster does not follow: {error}")
@@ -95,7 +97,8 @@ class Mirror:
     def update(self, session):
         """Follows the server of this session, and returns when the cluster has its files.
 
-        A follower that lags is not waited for. A file that the cluster refuses is missing, with those after it.
+        A follower that lags is not waited for. A file that the cluster refuses is missing, with those after it,
+        and the result is then false.
         """
         files = binlogs_of(session)
         if self.disk:
@@ -108,6 +111,8 @@ class Mirror:
             wait_until(lambda: next(iter(self.held(self.node)), "") == files[0].name)
         if self.disk:
             self.disk.slow(LAG)
-        if not self.copy_up_to(files[-1]) and held:
+        has_all = self.copy_up_to(files[-1])
+        if held and not has_all:
             self.reset()
-            self.copy_up_to(files[-1])
+            has_all = self.copy_up_to(files[-1])
+        return has_all

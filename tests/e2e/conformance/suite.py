@@ -91,7 +91,8 @@ class Suite:
         for batch in self.batches(tests, port) if tests else []:
             output = self.mtr(
                 *("--force", "--max-test-fail=0", "--retry=0", "--retry-failure=0", "--nocheck-testcases"),
-                *("--max-save-datadir=0", "--max-save-core=1", "--suite-timeout=1440", *options, *batch),
+                *("--max-save-datadir=0", "--max-save-core=1", "--suite-timeout=1440"),
+                *("--testcase-timeout=45", *options, *batch),
                 port=port,
                 env=env,
             )

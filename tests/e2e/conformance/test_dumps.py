@@ -58,9 +58,8 @@ def known_difference(requests, request, theirs, ours):
     if not is_by_place and theirs.end == ours.end and from_first_transaction(theirs) == from_first_transaction(ours):
         has_index = requests.source.sql("SHOW VARIABLES LIKE 'binlog_gtid_index'") == [("binlog_gtid_index", "ON")]
         # MariaDB overlooks the COMMIT of a transaction that is both the replica's position and its end.
-        ends_late = [event.type for event in theirs.events[-2:]] == [GTID_LIST] * 2 and theirs.events[
-            :-1
-        ] == ours.events[:-1]
+        before_end = ours.events[:-1]
+        ends_late = from_first_transaction(ours)[1] and theirs.events[: len(before_end)] == before_end
         if has_index or max(requests.sizes.values()) > INDEX_STEP or ends_late:
             return "index"
     return None
