@@ -7,10 +7,11 @@ import os
 import shutil
 from pathlib import Path
 
-from harness import SickDisk, wait_until
+from harness import SickDisk, wait_for, wait_until
 from harness.binlog import MAGIC_OF_ENCRYPTED
 
 ENCRYPTED_HEAD = 512  # MySQL's positions do not count these bytes of an encrypted file
+GTID_MODE = "SHOW GLOBAL VARIABLES LIKE 'gtid_mode'"
 LAG = 0.15  # seconds for each sync of a lagging follower
 
 
@@ -92,12 +93,13 @@ class Mirror:
             self.world.note(f"the cluster does not follow: {error}")
             return False
         self.leader.sql("CHECK REPLICATION SOURCE")  # the leader would read the server's variables a second later
-        return self.disk or wait_until(lambda: has_all(self.node), 300)
+        # A node without any file tells a replica to try again, which a test takes for a failure.
+        return wait_until(lambda: self.held(self.node) if self.disk else has_all(self.node), 300)
 
     def update(self, session):
         """Follows the server of this session, and returns when the cluster has its files.
 
-        A follower that lags is not waited for. A file that the cluster refuses is missing, with those after it,
+        A follower that lags may still lack events. A file that the cluster refuses is missing, with those after it,
         and the result is then false.
         """
         files = binlogs_of(session)
@@ -115,4 +117,6 @@ class Mirror:
         if held and not has_all:
             self.reset()
             has_all = self.copy_up_to(files[-1])
+        if self.disk and has_all and (mode := session.sql(GTID_MODE)):  # a test may have changed it just now
+            wait_for(lambda: self.node.sql(GTID_MODE), mode)
         return has_all

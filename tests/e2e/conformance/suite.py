@@ -15,7 +15,7 @@ SUITES = {"mariadb": ["rpl"], "mysql": ["rpl", "rpl_gtid", "rpl_nogtid"]}
 # A test runs in the first binlog format that it allows. MariaDB has short names for them.
 FORMATS = {"row": "row", "mixed": "mix", "statement": "stmt"}
 AS_A_USER = "unshare", "--user", "--map-user=1000", "--map-group=1000"
-VERDICT = re.compile(r"^(?:\[ *\d+%\] )?(\w+\.[\w-]+) .*?\[ (pass|fail|skipped|disabled) \]", re.M)
+VERDICT = re.compile(r"^(?:\[ *\d+%\] )?(\w+\.\S+) .*?\[ (pass|fail|skipped|disabled) \]", re.M)
 
 
 class Suite:

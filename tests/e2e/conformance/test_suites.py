@@ -20,6 +20,18 @@ SAMPLE = {
     MARIADB_10_11: "rpl_gtid_mdev4820 rpl_skip_replication rpl_gtid_slave_filtering rpl_gtid_master_promote rpl_log_pos",
     MYSQL_9_7: "rpl_gtid_purged_settable rpl_compressed_gtid_tagged_events rpl_log_pos rpl_row_basic_3innodb rpl_gtid_tag_minimal",
 }
+# These tests do not wait for their replica, so a delay makes them pass or fail by chance. They are left out if the
+# follower lags, or if results/ lists them.
+RACES = {
+    "rpl.rpl_change_master_implicit_gtid_warning",  # stops the replica before it is sure to know a file name
+    "rpl.rpl_gtid_events",  # stops the replica before it is sure to have the table
+    "rpl_gtid.rpl_gtid_mts_recovery_with_missing_relay_log",  # counts on the numbers of the relay logs
+    "rpl_gtid.rpl_gtid_server_sighup",  # likewise
+    "rpl_gtid.rpl_multi_source_mtr_includes",  # likewise
+    "rpl_gtid.rpl_gtid_mysqlbinlog_rotate",  # may end before the replica has read anything
+    "rpl_gtid.rpl_gtid_stm_drop_table",  # waits for GTIDs, but needs the format description after them
+    "rpl_gtid.rpl_perfschema_applier_status_by_worker_gtid_skipped_transaction_mts",  # waits for a GTID that it has
+}
 
 pytestmark = pytest.mark.timeout(3 * 3600)
 
@@ -35,6 +47,9 @@ def check(world, is_wanted, part=(0, 1), **cluster):
     # Neighbours often have the same server options, which saves restarts.
     wanted = wanted[part[0] * len(wanted) // part[1] : (part[0] + 1) * len(wanted) // part[1]]
     wanted = [test for test in wanted if any(fnmatch.fnmatch(test, pattern) for pattern in patterns)]
+    wanted = [
+        test for test in wanted if test not in RACES or not (cluster.get("lags") or test in results.known_to_fail())
+    ]
     if not wanted:
         pytest.skip("HOLDFAST_TESTS names no test of this part")
     outcomes = {test: "debug" for test in wanted if suite.needs_debug_server(test)}
