@@ -92,6 +92,7 @@ nav:
       - fixed-limits.md
       - sizing.md
       - speed.md
+      - conformance.md
   - Internals:
       - internals/architecture.md
       - internals/raft.md
