@@ -108,7 +108,8 @@ static bool add_transactions_of(const char *uuid, const struct gtid_set *all,
 }
 
 /* Returns the GTIDs of a MariaDB position for which the source would refuse the replica. A source
- * that has applied a domain without logging it would do so only at its first transaction there. */
+ * that has applied a domain of an older era without logging it would do so only at its first
+ * transaction there. */
 static struct gtid_set *find_refused(const struct gtid_set *position, const struct judge_case *what,
                                      const struct judge_facts *facts)
 {
@@ -118,7 +119,7 @@ static struct gtid_set *find_refused(const struct gtid_set *position, const stru
     for (size_t at = 0; gtid_set_next(position, &at, &gtid, nullptr);) {
         enum gtid_start start = gtid_start_of(&gtid, facts->has, what->until, false);
         bool has_applied = facts->applied && gtid_set_newest(facts->applied, gtid.domain, &applied);
-        bool is_hidden = start == GTID_START_FOREIGN && has_applied &&
+        bool is_hidden = start == GTID_START_FOREIGN && has_applied && facts->has_older_eras &&
                          gtid_set_newest(facts->held, gtid.domain, &(struct gtid){});
         if ((cut && gtid_set_contains(cut, &gtid)) ||
             (!(has_applied && gtid_equal(&applied, &gtid)) &&
@@ -301,6 +302,7 @@ static void source_answered(void *arg, const struct monitor_answer *answer)
         .has = has,
         .applied = answer->applied,
         .held = state->executed,
+        .has_older_eras = state->n_eras > 1,
         .source_uuid = state_era(state) ? state_era(state)->origin.uuid : "",
         .cuts = buf_cstr(&cuts)};
     struct gtid_set *errant = judge_errant(&c->what, &facts, &c->refused);

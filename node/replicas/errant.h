@@ -55,6 +55,7 @@ struct judge_facts {
     const struct gtid_set *held;          /* by the cluster */
     const char *source_uuid;              /* "" for MariaDB */
     const char *cuts;                     /* see source_changes_put_cuts */
+    bool has_older_eras;
 };
 
 /* Returns the errant transactions of what->set. Neither the source nor the cluster has them, and

@@ -1030,6 +1030,34 @@ static void only_what_nobody_else_has_is_errant(void)
     }
 }
 
+static struct gtid_set *mariadb_gtids(const char *text)
+{
+    struct gtid_set *set = gtid_set_new(FLAVOUR_MARIADB);
+    UNIT_INT(gtid_set_parse(set, text, strlen(text), nullptr), 0);
+    return set;
+}
+
+/* The source has applied domain 1, which is not in its binlog. After a source change, that domain
+ * is the old source's. Otherwise the source has deleted it, and serves any position in it. */
+static void an_unlogged_domain_counts_only_after_a_source_change(void)
+{
+    LOCAL_GTIDS(has) = mariadb_gtids("0-1-5");
+    LOCAL_GTIDS(applied) = mariadb_gtids("1-7-3");
+    LOCAL_GTIDS(held) = mariadb_gtids("0-1-5,1-7-3");
+    LOCAL_GTIDS(position) = mariadb_gtids("1-9-4");
+    for (int eras = 1; eras <= 2; eras++) {
+        const struct judge_facts facts = {.has = has,
+                                          .applied = applied,
+                                          .held = held,
+                                          .source_uuid = "",
+                                          .cuts = "",
+                                          .has_older_eras = eras > 1};
+        bool refused;
+        gtid_set_free(judge_errant(&(struct judge_case){.set = position}, &facts, &refused));
+        UNIT_TRUE(refused == (eras > 1));
+    }
+}
+
 /* ---- how far a replica is behind ---- */
 
 static struct instant clock_now;
@@ -1134,4 +1162,5 @@ UNIT_MAIN("monitor", UNIT_TEST(a_denied_privilege_is_not_granted),
           UNIT_TEST(an_alarm_names_them_although_there_are_500_uuids),
           UNIT_TEST(a_restarted_source_counts_from_zero), UNIT_TEST(the_next_leader_goes_on),
           UNIT_TEST(the_verdict_says_why), UNIT_TEST(the_client_asks),
-          UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(only_what_nobody_else_has_is_errant))
+          UNIT_TEST(what_goes_wrong_is_said_once), UNIT_TEST(only_what_nobody_else_has_is_errant),
+          UNIT_TEST(an_unlogged_domain_counts_only_after_a_source_change))
