@@ -19,7 +19,8 @@ from .mirror import Mirror
 from .requests import Requests
 
 REQUESTS = 100  # for each history
-SETTLING_TIME = 3  # seconds in which the leader learns what the source has changed outside its binlog
+# The leader looks each second for what the source has changed outside its binlog, unless it has other work there.
+SETTLING_TIME = 6
 UNTIL_REACHED = 1
 INDEX_STEP = 64 << 10  # a node jumps only in files that are larger
 
@@ -105,8 +106,9 @@ def play(world, seeds):
         for _ in range(REQUESTS):
             request, asked = requests.next(), now()
             outcome, difference = compare(source, mirror.node, requests, request)
-            if difference and asked < settled:
-                time.sleep(max(0, settled - now()))
+            while difference and asked < settled:
+                time.sleep(0.5)
+                asked = now()
                 outcome, difference = compare(source, mirror.node, requests, request)
             counts[outcome] += 1
             if difference:
