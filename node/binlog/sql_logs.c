@@ -13,6 +13,7 @@
 #include "protocol/admin/states.h"
 #include "protocol/base/check.h"
 #include "protocol/base/mem.h"
+#include "protocol/dialect/dialect.h"
 #include "protocol/binlog/event.h"
 #include "protocol/binlog/gtid.h"
 #include "storage/filelist.h"
@@ -50,7 +51,7 @@ struct log_listing {
     struct reply_work work;
     struct filelist *files;
     uint64_t newest_size;
-    bool is_mariadb, only_newest_era;
+    bool lists_encryption, only_newest_era;
     /* only for SHOW ALL BINARY LOGS */
     struct gtid_set *executed;
     size_t n_eras;
@@ -70,9 +71,11 @@ static struct log_listing *log_listing_begin(struct sql_call *call,
                                              void (*finish)(struct reply_work *, struct reply *))
 {
     const struct state *state = cluster_state(call->control->cluster);
-    struct log_listing *l = MEM_NEW(
-        struct log_listing, .work = {finish, log_listing_free}, .files = filelist_ref(state->files),
-        .newest_size = state->boundary, .is_mariadb = sql_is_mariadb(call));
+    const struct view *view = call->session->view;
+    struct log_listing *l =
+        MEM_NEW(struct log_listing, .work = {finish, log_listing_free},
+                .files = filelist_ref(state->files), .newest_size = state->boundary,
+                .lists_encryption = dialect_parse(view->flavour, view->version).lists_encryption);
     call->reply->work = &l->work;
     return l;
 }
@@ -87,8 +90,8 @@ static uint64_t log_listing_size(const struct log_listing *l, const struct filel
 static void list_readable_files(struct reply_work *work, struct reply *reply)
 {
     const struct log_listing *l = CONTAINER_OF(work, struct log_listing, work);
-    struct table *table = l->is_mariadb ? table_of("Log_name #File_size")
-                                        : table_of("Log_name #File_size Encrypted");
+    struct table *table = l->lists_encryption ? table_of("Log_name #File_size Encrypted")
+                                              : table_of("Log_name #File_size");
     struct filelist_walk w;
     size_t newest = filelist_count(l->files) ? filelist_newest_era(l->files) : 0,
            gap = filelist_after_gap(l->files);
@@ -97,7 +100,7 @@ static void list_readable_files(struct reply_work *work, struct reply *reply)
         char name[STORE_PUBLIC_NAME_SIZE];
         store_public_name(w.file.at < newest ? w.file.era : 0, w.file.name, name);
         TABLE_ROW(table, name, log_listing_size(l, &w.file));
-        if (!l->is_mariadb) {
+        if (l->lists_encryption) {
             table_text(table, "No");
         }
     }

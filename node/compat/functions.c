@@ -152,7 +152,7 @@ static void function_gtid_subtract(struct sql_call *call, struct sql_value *valu
     if (read_two_sets(call, &a, &b)) {
         LOCAL_BUF(text, GTID_RESULT_MAX);
         (void)gtid_set_subtract(a, b); /* both are MySQL sets */
-        gtid_set_print(a, &text);
+        gtid_set_print_lines(a, &text);
         *value = sql_value_text(buf_cstr(&text));
     }
 }

@@ -96,7 +96,7 @@ void sql_show_log_status(struct sql_call *call)
         const struct state_file *file = state_file(state);
         LOCAL_BUF(gtids, 64 << 20);
         if (state->executed && !sql_is_mariadb(call)) {
-            gtid_set_print(state->executed, &gtids);
+            gtid_set_print_lines(state->executed, &gtids);
         }
         sql_needs_current(call);
         reply_log_status(call, file ? file->name : nullptr, state->boundary, buf_cstr(&gtids));

@@ -167,8 +167,11 @@ static void get_held(const struct sql_call *call, struct buf *out)
 
 static void get_executed(const struct sql_call *call, struct buf *out)
 {
+    const struct gtid_set *executed = cluster_state(call->control->cluster)->executed;
     sql_needs_current(call);
-    get_held(call, out);
+    if (executed) {
+        gtid_set_print_lines(executed, out);
+    }
 }
 
 static void get_log_end(const struct sql_call *call, struct buf *out)
@@ -233,7 +236,7 @@ static void get_purged(const struct sql_call *call, struct buf *out)
     if (state_file(state) &&
         filelist_before(state->files, filelist_after_gap(state->files), &before, nullptr) == 0 &&
         before) {
-        gtid_set_print(before, out);
+        gtid_set_print_lines(before, out);
     }
 }
 

@@ -291,7 +291,11 @@ static void answer_with_position(struct relay *r, const struct gtid_set *held)
                    em.text[0] ? em.text : err_text(rv));
         return;
     }
-    gtid_set_print_position(r->applied, &text);
+    if (gtid_set_flavour(r->applied) == FLAVOUR_MYSQL) {
+        gtid_set_print_lines(r->applied, &text);
+    } else {
+        gtid_set_print_position(r->applied, &text);
+    }
     mem_free(r->position.gtids);
     r->position.gtids = mem_str(buf_cstr(&text));
     r->session->sql.position = &r->position;

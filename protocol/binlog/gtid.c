@@ -458,12 +458,17 @@ int gtid_set_parse(struct gtid_set *set, const char *text, size_t n, struct errm
 
 void gtid_set_print(const struct gtid_set *set, struct buf *out)
 {
-    ops_of(set)->print(set, false, out);
+    ops_of(set)->print(set, GTID_TEXT_STANDARD, out);
 }
 
 void gtid_set_print_position(const struct gtid_set *set, struct buf *out)
 {
-    ops_of(set)->print(set, true, out);
+    ops_of(set)->print(set, GTID_TEXT_POSITION, out);
+}
+
+void gtid_set_print_lines(const struct gtid_set *set, struct buf *out)
+{
+    ops_of(set)->print(set, GTID_TEXT_LINES, out);
 }
 
 void gtid_set_encode(const struct gtid_set *set, struct buf *out)

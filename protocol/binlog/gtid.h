@@ -185,6 +185,9 @@ void gtid_set_print(const struct gtid_set *set, struct buf *out);
 /* MariaDB: appends only the newest GTID of each domain, as in gtid_slave_pos. MySQL: same as
  * gtid_set_print. */
 void gtid_set_print_position(const struct gtid_set *set, struct buf *out);
+/* MySQL: appends the text with a line break after each comma, as the server returns it. MariaDB:
+ * same as gtid_set_print. */
+void gtid_set_print_lines(const struct gtid_set *set, struct buf *out);
 
 /* ---- bytes ---- */
 

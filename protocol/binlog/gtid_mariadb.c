@@ -392,12 +392,12 @@ static void state_from_list(struct gtid_set *set, struct listed_pair *list, size
     return rc;
 }
 
-static void mariadb_print(const struct gtid_set *set, bool newest_only, struct buf *out)
+static void mariadb_print(const struct gtid_set *set, enum gtid_text_form form, struct buf *out)
 {
     struct gtid gtid;
     bool newest, first = true;
     for (size_t at = 0; gtid_set_next(set, &at, &gtid, &newest);) {
-        if (newest || !newest_only) {
+        if (newest || form != GTID_TEXT_POSITION) {
             buf_printf(out, "%s%" PRIu32 "-%" PRIu32 "-%" PRIu64, first ? "" : ",", gtid.domain,
                        gtid.server, gtid.gno);
             first = false;

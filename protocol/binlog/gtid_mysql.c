@@ -543,7 +543,7 @@ static void print_number(struct buf *out, char before, uint64_t n)
     buf_bytes(out, p, (size_t)(end - p));
 }
 
-static void mysql_print(const struct gtid_set *set, bool, struct buf *out)
+static void mysql_print(const struct gtid_set *set, enum gtid_text_form form, struct buf *out)
 {
     for (size_t i = 0; i < set->sid_count; i++) {
         const struct gtid_sid *sid = &set->sids[i];
@@ -551,6 +551,7 @@ static void mysql_print(const struct gtid_set *set, bool, struct buf *out)
             char uuid[UUID_TEXT_SIZE];
             uuid_text(sid->uuid, uuid);
             buf_bytes(out, ",", i > 0);
+            buf_bytes(out, "\n", i > 0 && form == GTID_TEXT_LINES);
             buf_bytes(out, uuid, UUID_TEXT_SIZE - 1);
         }
         if (sid->tag[0]) {

@@ -47,6 +47,9 @@ struct gtid_set {
 /* The part of a set that gtid_set_subtract, gtid_set_intersect and gtid_set_keep_related keep. */
 enum gtid_keep { GTID_KEEP_LACKING, GTID_KEEP_COMMON, GTID_KEEP_RELATED };
 
+/* The texts of gtid_set_print, gtid_set_print_position and gtid_set_print_lines. */
+enum gtid_text_form { GTID_TEXT_STANDARD, GTID_TEXT_POSITION, GTID_TEXT_LINES };
+
 /* The operations that gtid_mysql.c and gtid_mariadb.c implement. The flavours have been checked. */
 struct gtid_set_ops {
     void (*clear)(struct gtid_set *set);
@@ -58,8 +61,7 @@ struct gtid_set_ops {
     void (*keep)(struct gtid_set *to, const struct gtid_set *other, enum gtid_keep what);
     bool (*subset)(const struct gtid_set *a, const struct gtid_set *b);
     int (*parse)(struct gtid_set *set, struct cur *c, struct errmsg *em);
-    /* With newest_only, a MariaDB state prints only the newest GTID of each domain. */
-    void (*print)(const struct gtid_set *set, bool newest_only, struct buf *out);
+    void (*print)(const struct gtid_set *set, enum gtid_text_form form, struct buf *out);
     void (*encode)(const struct gtid_set *set, struct buf *out);
     int (*decode)(struct gtid_set *set, struct cur *c, struct errmsg *em);
 };

@@ -1,6 +1,7 @@
 """A source and a node get the queries that replicas and readers send when they connect, and have to answer alike."""
 
 import re
+import uuid
 from pathlib import Path
 
 from harness import ALL, BOTH, MYSQL_9_7, PASSWORD, SqlError, flavours, wait_for, wait_until
@@ -14,7 +15,11 @@ MAY_DIFFER = {
     r"rpl_semi_sync": "acks",
 }
 RENAMED_STATEMENTS = re.compile(r"SHOW (MASTER|BINARY LOG) ", re.I)  # a node knows both names: the row `eras`
-READERS = (Path(__file__).parent / "readers.sql").read_text().splitlines()[1:]
+
+
+def statements_of_readers(source):
+    both, mysql, mariadb = re.split(r"--.*\n", (Path(__file__).parent / "readers.sql").read_text())[1:]
+    return (both + (mariadb if source.is_mariadb else mysql)).splitlines()
 
 
 def statements_of_a_replica(world, source):
@@ -77,10 +82,12 @@ def test_a_node_answers_the_queries_of_a_connecting_reader_like_its_source(world
     cluster[1].sql("GRANT REPLICATION CLIENT ON *.* TO repl")
     source.add_user("repl")
     source.sql("FLUSH BINARY LOGS; CREATE DATABASE d")
+    if not source.is_mariadb:  # a set with several UUIDs has line breaks
+        source.sql(f"SET gtid_next = '{uuid.UUID(int=1)}:1'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC")
     node = cluster[1]
     statements = statements_of_a_replica(world, source)
     assert len(statements) > 10
-    statements += READERS
+    statements += statements_of_readers(source)
     node.wait_files_equal(source)
     wait_for(lambda: node.value("SELECT @@collation_server"), "utf8mb4_bin")
     theirs, ours = (Session(host=at.host, port=at.port, user="repl", password=PASSWORD) for at in (source, node))
