@@ -249,6 +249,14 @@ def test_a_replica_does_not_get_what_it_filters_on_the_source(world):
     shop.insert(1, first="SET skip_replication = 1;")
     shop.insert(2)
     shop.check_served_by_both("", [2])
+    # The applier skips such rows too, unless the setting has changed since they were received.
+    shop.replica.sql("STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=no; START SLAVE IO_THREAD")
+    shop.insert(3, first="SET skip_replication = 1;")
+    shop.insert(4, first="SET skip_replication = 0;")
+    wait_for(lambda: shop.replica.replica_status()["Read_Source_Log_Pos"], shop.source.position()[1])
+    shop.replica.sql("STOP SLAVE; SET GLOBAL replicate_events_marked_for_skip = REPLICATE; START SLAVE SQL_THREAD")
+    wait_until(lambda: 4 in shop.rows())
+    assert shop.rows() == [2, 4]
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
