@@ -64,6 +64,7 @@ class Request:
     flags: int = NON_BLOCK
     server_id: int = 0
     gtids: bytes | None = None  # MySQL's set, encoded
+    state: dict = field(default_factory=dict)  # MariaDB's position
     statements: list = field(default_factory=list)
     semi_sync: bool = False
     note: str = ""

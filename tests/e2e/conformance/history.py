@@ -147,6 +147,10 @@ class History:
 
     def delete_domain(self):
         domain = self.rng.choice([1, 2])
+        if {gtid.partition("-")[0] for gtid in self.source.value("SELECT @@gtid_binlog_pos").split(",")} == {
+            str(domain)
+        }:
+            return  # the cluster would take an empty GTID state for RESET MASTER
         self.rotate()
         with contextlib.suppress(AssertionError):  # the server keeps a file until its transactions are on disk
             wait_until(

@@ -63,6 +63,7 @@ class Requests:
         self.sizes = {name: size for name, size, *_ in source.sql("SHOW BINARY LOGS")}
         self.boundaries = {name: {size} for name, size in self.sizes.items()}
         self.points = []  # what a replica has after each transaction, and at the head of each file
+        self.forgotten = {}  # the end of each deleted domain that no file shows any more, after a reset of the cluster
         if source.is_mariadb:
             has = {}
             self.applied = parse_position(source.value("SELECT @@gtid_slave_pos"))
@@ -176,6 +177,7 @@ class Requests:
         position, add = self.random_position(), request.statements.append
         if self.chance(0.5):  # a replica that connects again also names the place that it had reached
             self.choose_place(request)
+        request.state = position
         add(f"SET @slave_connect_state = '{print_position(position)}'")
         add(f"SET @slave_gtid_strict_mode = {self.chance(0.5):d}")
         add(f"SET @slave_gtid_ignore_duplicates = {self.chance(0.2):d}")

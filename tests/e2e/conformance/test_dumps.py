@@ -16,7 +16,7 @@ from harness import ALL, BOTH, MYSQL_9_7, PASSWORD, flavours, now
 from .dump import CHECKPOINT, FORMAT_DESCRIPTION, GTID_LIST, HEARTBEATS, MARIADB_GTID, ROTATE
 from .history import History
 from .mirror import Mirror
-from .requests import Requests
+from .requests import Requests, parse_position
 
 REQUESTS = 100  # for each history
 # The leader looks each second for what the source has changed outside its binlog, unless it has other work there.
@@ -56,6 +56,9 @@ def known_difference(requests, request, theirs, ours):
     if is_by_place and request.position not in requests.boundaries.get(file, [request.position]):
         if ours.end == 1236 and len(ours.events) == 2 and theirs.events[:2] == ours.events:
             return "checks"
+    if not is_by_place and requests.forgotten and (ours.events, ours.end) == ([], 1236):
+        if any(request.state.get(domain) != end for domain, end in requests.forgotten.items()):
+            return "outlives"
     if not is_by_place and theirs.end == ours.end and from_first_transaction(theirs) == from_first_transaction(ours):
         has_index = requests.source.sql("SHOW VARIABLES LIKE 'binlog_gtid_index'") == [("binlog_gtid_index", "ON")]
         # MariaDB overlooks the COMMIT of a transaction that is both the replica's position and its end.
@@ -103,6 +106,9 @@ def play(world, seeds):
         History(source, mirror, random.Random(f"history {seed}")).write()
         settled = now() + SETTLING_TIME
         requests = Requests(source, random.Random(f"requests {seed}"))
+        if source.is_mariadb and mirror.resets:
+            held = parse_position(mirror.node.value("SELECT @@gtid_binlog_pos"))
+            requests.forgotten = {d: end for d, end in held.items() if all(d not in has for has in requests.points)}
         for _ in range(REQUESTS):
             request, asked = requests.next(), now()
             outcome, difference = compare(source, mirror.node, requests, request)
