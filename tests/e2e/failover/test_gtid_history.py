@@ -210,6 +210,7 @@ def test_the_gtids_of_an_imported_dump_stop_no_source_and_show_who_lacks_the_dum
 
     load_dump(heir)
     load_dump(third)
+    topology.ops("rejoin", heir)
     topology.switch(heir)
     heir.sql("INSERT INTO bank.accounts VALUES (1, 100)")
     topology.check_all_equal()

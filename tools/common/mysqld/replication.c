@@ -556,7 +556,7 @@ bool replica_catch_up(struct run *r, struct server *s, struct waiting *w, bool m
             return run_fail(
                 r, ERROR_missing_imported,
                 "%s " MISSING_ROWS_IMPORTED
-                " (%s).\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged",
+                " (%s).\nLoad the same dump there, or rebuild it. If it has that data, add the GTIDs to its gtid_purged. Then repeat this command",
                 s->name, buf_cstr(&finding));
         }
         run_wait(r, w, "%s is missing %" PRIu64 " transactions%s%s", s->name, c.lacks,
