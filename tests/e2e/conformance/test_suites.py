@@ -20,11 +20,12 @@ SAMPLE = {
     MARIADB_10_11: "rpl_gtid_mdev4820 rpl_skip_replication rpl_gtid_slave_filtering rpl_gtid_master_promote rpl_log_pos",
     MYSQL_9_7: "rpl_gtid_purged_settable rpl_compressed_gtid_tagged_events rpl_log_pos rpl_row_basic_3innodb rpl_gtid_tag_minimal",
 }
-# These tests do not wait for their replica, so a delay makes them pass or fail by chance. They are left out if the
+# These tests do not wait for what they check, so a delay makes them pass or fail by chance. They are left out if the
 # follower lags, or if results/ lists them.
 RACES = {
     "rpl.rpl_change_master_implicit_gtid_warning",  # stops the replica before it is sure to know a file name
     "rpl.rpl_gtid_events",  # stops the replica before it is sure to have the table
+    "rpl.rpl_semi_sync_master_disable_with_slave",  # reads a counter that the source lowers a moment later
     "rpl_gtid.rpl_gtid_mts_recovery_with_missing_relay_log",  # counts on the numbers of the relay logs
     "rpl_gtid.rpl_gtid_server_sighup",  # likewise
     "rpl_gtid.rpl_multi_source_mtr_includes",  # likewise
