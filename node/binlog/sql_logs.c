@@ -75,7 +75,8 @@ static struct log_listing *log_listing_begin(struct sql_call *call,
     struct log_listing *l =
         MEM_NEW(struct log_listing, .work = {finish, log_listing_free},
                 .files = filelist_ref(state->files), .newest_size = state->boundary,
-                .lists_encryption = dialect_parse(view->flavour, view->version).lists_encryption);
+                .lists_encryption = !sql_is_mariadb(call) &&
+                                    !dialect_parse(view->flavour, view->version).has_old_log_list);
     call->reply->work = &l->work;
     return l;
 }
