@@ -38,7 +38,7 @@ constexpr int ITERATOR_DIVERGED = E_CONTRADICTION;
 constexpr int ITERATOR_HOLE = E_EXISTS;
 /* MariaDB: the replica's position does not tell which transactions it lacks. Either it has no GTID
  * in a domain that the source's binlog does not show, or its GTID is in files of a new source that
- * the cluster has not copied. The message is for the replica, and has the remedy. */
+ * the cluster has not copied. The error message tells the replica's operator what to do. */
 constexpr int ITERATOR_UNDECIDABLE = E_REFUSED;
 
 static inline bool iterator_may_retry(int rv)

@@ -107,9 +107,10 @@ static bool add_transactions_of(const char *uuid, const struct gtid_set *all,
     return !gtid_set_is_empty(own);
 }
 
-/* Returns the GTIDs of a MariaDB position for which the source would refuse the replica. A source
- * that has applied a domain of an older era without logging it would do so only at its first
- * transaction there. */
+/* Returns the GTIDs of a MariaDB position for which the source would refuse the replica.
+ *
+ * The result also has unknown GTIDs in a former source's domain that the present source has applied
+ * without logging it. The source would refuse those only when it first writes in that domain. */
 static struct gtid_set *find_refused(const struct gtid_set *position, const struct judge_case *what,
                                      const struct judge_facts *facts)
 {
@@ -176,9 +177,9 @@ static const struct alarm *judge_alarm(const struct control *control, const char
     return nullptr;
 }
 
-/* Can the cluster's GTIDs prove that the replica of this alarm has nothing errant any more? Not if
- * the replica has got GTIDs of the present source that this server has lost, for example by a
- * rebuild: the source gives them to new transactions, and the replica skips those. */
+/* Returns whether an errant_replica alarm may end automatically once the cluster holds its GTIDs.
+ * It may not if the present source wrote those GTIDs and then lost them, for example in a rebuild.
+ * The source reuses them for new transactions, which the replica skips. */
 static bool may_end(const struct control *control, const struct alarm *a)
 {
     const struct state_era *era = state_era(cluster_state(control->cluster));

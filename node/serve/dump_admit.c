@@ -52,8 +52,8 @@ void dump_current(struct dump *d, const char *why_not)
     dump_admit(d);
 }
 
-/* A node that lags may have a false reason to refuse a replica. False: it catches up first, or
- * cannot, and has closed the connection. */
+/* Returns true if this node is up to date, so that a refusal cannot rest on stale facts. Otherwise
+ * the dump waits for the node to catch up, or is closed if the node cannot catch up. */
 static bool may_refuse(struct dump *d, const char *why)
 {
     struct errmsg em;

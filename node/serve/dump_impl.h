@@ -195,8 +195,8 @@ void dump_close(struct dump *d);
 
 /* Begins the checks that precede the first event. The dump may be over afterwards. */
 void dump_admit(struct dump *d);
-/* Call it with the format description of each file. True: the file is from a new source that may
- * refuse the replica. Then the dump is over, and the replica is judged when it connects again. */
+/* Ends the dump and returns true if a file comes from a new source that might refuse this replica.
+ * The replica is then checked again when it reconnects. `fde` is the file's format description. */
 bool dump_must_ask_again(struct dump *d, uint64_t era, const uint8_t *fde, size_t n);
 /* The gtid_mode by which a MySQL source would judge this file's events. NULL: none applies. */
 const char *dump_gtid_mode_since(const struct dump *d, uint64_t era, const char *file);

@@ -1037,8 +1037,9 @@ static struct gtid_set *mariadb_gtids(const char *text)
     return set;
 }
 
-/* The source has applied domain 1, which is not in its binlog. After a source change, that domain
- * is the old source's. Otherwise the source has deleted it, and serves any position in it. */
+/* Domain 1 is in the source's gtid_slave_pos, but not in its binlog. After a source change it
+ * belongs to the former source, so an unknown GTID in it is errant. Without a source change the
+ * source must have deleted the domain, and it accepts any position there. */
 static void an_unlogged_domain_counts_only_after_a_source_change(void)
 {
     LOCAL_GTIDS(has) = mariadb_gtids("0-1-5");
